@@ -286,20 +286,44 @@ int arguments_read(struct arguments *a, const struct field *fields, const struct
 
 /* ---- converting ---- */
 
-static int write_json(struct arguments *a, struct codec_writer *w, const char *path, struct assent_bytes raw)
+/* Where a value is in the body.  Only an error needs it as text. */
+struct path {
+    const struct path *parent;
+    const char *name; /* NULL: an element of a list */
+    size_t index;
+};
+
+#define PATH_BYTES 128
+
+static const char *format_path(const struct path *path, char out[PATH_BYTES])
+{
+    char parent[PATH_BYTES];
+    if (path->parent == NULL)
+        return path->name;
+    if (path->name != NULL)
+        snprintf(out, PATH_BYTES, "%.80s.%.40s", format_path(path->parent, parent), path->name);
+    else
+        snprintf(out, PATH_BYTES, "%.80s[%zu]", format_path(path->parent, parent), path->index);
+    return out;
+}
+
+#define PATH_TEXT(path) format_path(path, (char[PATH_BYTES]){0})
+
+static int write_json(struct arguments *a, struct codec_writer *w, const struct path *path,
+                      struct assent_bytes raw)
 {
     text_reset(&a->compact);
     if (!json_compact(&a->compact, raw) || a->compact.overflow) {
-        WHY(a, "field '%s': nested too deep or too large", path);
+        WHY(a, "field '%s': nested too deep or too large", PATH_TEXT(path));
         return ASSENT_INVALID;
     }
     codec_json(w, (struct assent_bytes){(const uint8_t *)a->compact.base, a->compact.size});
     return ASSENT_OK;
 }
 
-static int wrong_type(struct arguments *a, const char *path, const char *want)
+static int wrong_type(struct arguments *a, const struct path *path, const char *want)
 {
-    WHY(a, "field '%s' must be %s", path, want);
+    WHY(a, "field '%s' must be %s", PATH_TEXT(path), want);
     return ASSENT_INVALID;
 }
 
@@ -320,8 +344,8 @@ static struct assent_bytes string_bytes(const json_t *v)
     return (struct assent_bytes){(const uint8_t *)json_string_value(v), json_string_length(v)};
 }
 
-static int write_map(struct arguments *a, struct codec_writer *w, const struct field *f, const char *path,
-                     json_t *v)
+static int write_map(struct arguments *a, struct codec_writer *w, const struct field *f,
+                     const struct path *path, json_t *v)
 {
     bool counters = f->kind == FIELD_COUNTERS;
     const char *want = counters ? "an object of whole numbers, 0 or more" : "an object of texts";
@@ -343,7 +367,7 @@ static int write_map(struct arguments *a, struct codec_writer *w, const struct f
     return ASSENT_OK;
 }
 
-static int write_list(struct arguments *a, struct codec_writer *w, const char *path, json_t *v)
+static int write_list(struct arguments *a, struct codec_writer *w, const struct path *path, json_t *v)
 {
     static const char want[] = "a list of texts or of whole numbers, 0 or more";
     if (!json_is_array(v))
@@ -362,12 +386,12 @@ static int write_list(struct arguments *a, struct codec_writer *w, const char *p
     return ASSENT_OK;
 }
 
-static int write_value(struct arguments *a, struct codec_writer *w, const struct field *f, const char *path,
-                       json_t *v, struct assent_bytes raw);
+static int write_value(struct arguments *a, struct codec_writer *w, const struct field *f,
+                       const struct path *path, json_t *v, struct assent_bytes raw);
 
 /* One object of a list: a list by position; the raw members run beside the parsed ones. */
 static int write_object(struct arguments *a, struct codec_writer *w, const struct field *fields,
-                        const char *path, json_t *v, struct assent_bytes text)
+                        const struct path *path, json_t *v, struct assent_bytes text)
 {
     struct argument value[ARGUMENTS_MAX] = {0};
     if (!json_is_object(v))
@@ -380,7 +404,7 @@ static int write_object(struct arguments *a, struct codec_writer *w, const struc
          it = json_object_iter_next(v, it)) {
         int i = field_by_name(fields, json_object_iter_key(it), json_object_iter_key_len(it));
         if (i < 0) {
-            WHY(a, "field '%s': there is no field '%.64s' in it", path, json_object_iter_key(it));
+            WHY(a, "field '%s': there is no field '%.64s' in it", PATH_TEXT(path), json_object_iter_key(it));
             return ASSENT_INVALID;
         }
         value[i] = (struct argument){ARGUMENT_JSON, json_object_iter_value(it), raw, false};
@@ -389,26 +413,25 @@ static int write_object(struct arguments *a, struct codec_writer *w, const struc
     }
     codec_list(w, n);
     for (uint32_t i = 0; i < n; i++) {
-        char inner[128];
-        snprintf(inner, sizeof inner, "%.80s.%.40s", path, fields[i].name);
+        const struct path inner = {.parent = path, .name = fields[i].name};
         if (value[i].from == ARGUMENT_ABSENT) {
             codec_nil(w);
             continue;
         }
-        int status = write_value(a, w, &fields[i], inner, value[i].json, value[i].raw);
+        int status = write_value(a, w, &fields[i], &inner, value[i].json, value[i].raw);
         if (status != ASSENT_OK)
             return status;
     }
     return ASSENT_OK;
 }
 
-static int write_objects(struct arguments *a, struct codec_writer *w, const struct field *f, const char *path,
-                         json_t *v, struct assent_bytes text)
+static int write_objects(struct arguments *a, struct codec_writer *w, const struct field *f,
+                         const struct path *path, json_t *v, struct assent_bytes text)
 {
     if (!json_is_array(v))
         return wrong_type(a, path, "a list of objects");
     if (f->max > 0 && json_array_size(v) > f->max) {
-        WHY(a, "field '%s' takes %llu objects at most", path, (unsigned long long)f->max);
+        WHY(a, "field '%s' takes %llu objects at most", PATH_TEXT(path), (unsigned long long)f->max);
         return ASSENT_INVALID;
     }
     struct json_cursor cursor = {(const char *)text.base, (const char *)text.base + text.size};
@@ -416,9 +439,8 @@ static int write_objects(struct arguments *a, struct codec_writer *w, const stru
     codec_list(w, (uint32_t)json_array_size(v));
     struct assent_bytes key, raw;
     for (size_t i = 0; i < json_array_size(v) && json_next(&cursor, false, &key, &raw); i++) {
-        char inner[128];
-        snprintf(inner, sizeof inner, "%.80s[%zu]", path, i);
-        int status = write_object(a, w, f->fields, inner, json_array_get(v, i), raw);
+        const struct path inner = {.parent = path, .index = i};
+        int status = write_object(a, w, f->fields, &inner, json_array_get(v, i), raw);
         if (status != ASSENT_OK)
             return status;
     }
@@ -426,8 +448,8 @@ static int write_objects(struct arguments *a, struct codec_writer *w, const stru
 }
 
 /* A parsed value.  The recursion is as deep as the field tables, not as the input. */
-static int write_value(struct arguments *a, struct codec_writer *w, const struct field *f, const char *path,
-                       json_t *v, struct assent_bytes raw)
+static int write_value(struct arguments *a, struct codec_writer *w, const struct field *f,
+                       const struct path *path, json_t *v, struct assent_bytes raw)
 {
     uint64_t number;
     if (f->kind == FIELD_JSON)
@@ -471,25 +493,26 @@ static int write_text(struct arguments *a, struct codec_writer *w, const struct 
 {
     uint64_t number;
     bool yes;
+    const struct path path = {.name = f->name};
     if (f->kind == FIELD_TEXT) {
         codec_text(w, text);
         return ASSENT_OK;
     }
     if (f->kind == FIELD_UINT) {
         const char *wanted = parse_number(f->name, text, &number);
-        return wanted != NULL ? wrong_type(a, f->name, wanted) : write_number(a, w, f->name, number);
+        return wanted != NULL ? wrong_type(a, &path, wanted) : write_number(a, w, f->name, number);
     }
     if (f->kind == FIELD_BOOL) {
         if (!parse_bool(text, &yes))
-            return wrong_type(a, f->name, "true or false");
+            return wrong_type(a, &path, "true or false");
         codec_bool(w, yes);
         return ASSENT_OK;
     }
     json_error_t error;
     json_t *v = load(a, NULL, text, &error);
     if (v == NULL)
-        return wrong_type(a, f->name, "JSON");
-    int status = write_value(a, w, f, f->name, v, text);
+        return wrong_type(a, &path, "JSON");
+    int status = write_value(a, w, f, &path, v, text);
     json_decref(v);
     return status;
 }
@@ -527,7 +550,7 @@ int arguments_write(struct arguments *a, struct codec_writer *w)
         else if (v->from == ARGUMENT_TEXT)
             status = write_text(a, w, f, v->raw);
         else
-            status = write_value(a, w, f, f->name, v->json, v->raw);
+            status = write_value(a, w, f, &(struct path){.name = f->name}, v->json, v->raw);
         if (status != ASSENT_OK)
             return status;
     }

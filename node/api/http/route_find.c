@@ -30,47 +30,30 @@ bool route_unescape(struct assent_bytes in, bool plus, char *out, size_t out_siz
     return true;
 }
 
-/* Cut the next segment off `path` ("/a/b" -> "a", "/b"). */
-static bool next_segment(struct assent_bytes *path, struct assent_bytes *segment)
-{
-    if (path->size == 0 || path->base[0] != '/')
-        return false;
-    const uint8_t *from = path->base + 1, *end = path->base + path->size;
-    const uint8_t *slash = memchr(from, '/', (size_t)(end - from));
-    if (slash == NULL)
-        slash = end;
-    *segment = (struct assent_bytes){from, (size_t)(slash - from)};
-    *path = (struct assent_bytes){slash, (size_t)(end - slash)};
-    return true;
-}
-
 /* Does the path have the shape of the pattern?  Fills the captures, still encoded. */
 static bool shape_matches(const struct route *route, struct assent_bytes path, struct assent_bytes *raw,
                           struct route_match *m)
 {
-    size_t base = sizeof ROUTES_BASE - 1;
-    if (!route->root) {
-        if (path.size <= base || memcmp(path.base, ROUTES_BASE, base) != 0)
-            return false;
-        path = (struct assent_bytes){path.base + base, path.size - base};
-    }
-    struct assent_bytes pattern = bytes_of(route->pattern), want, have;
+    const uint8_t *at = path.base, *end = path.base + path.size;
     m->captures = 0;
-    while (next_segment(&pattern, &want)) {
-        if (!next_segment(&path, &have))
-            return false;
-        if (want.size > 0 && want.base[0] == '{') {
-            if (have.size == 0)
+    for (const char *want = route->pattern; *want != 0; want++) {
+        if (*want != '{') {
+            if (at == end || *at++ != (uint8_t)*want)
                 return false;
-            struct route_capture *c = &m->capture[m->captures];
-            c->name = (const char *)want.base + 1;
-            c->name_size = want.size - 2;
-            raw[m->captures++] = have;
-        } else if (!bytes_equal(want, have)) {
-            return false;
+            continue;
         }
+        const uint8_t *from = at;
+        while (at < end && *at != '/')
+            at++;
+        if (at == from)
+            return false;
+        struct route_capture *c = &m->capture[m->captures];
+        c->name = want + 1;
+        want = strchr(want, '}');
+        c->name_size = (size_t)(want - c->name);
+        raw[m->captures++] = (struct assent_bytes){from, (size_t)(at - from)};
     }
-    return path.size == 0;
+    return at == end;
 }
 
 static bool method_is(const char *method, const char *want)
@@ -110,9 +93,12 @@ static int find(const char *method, struct assent_bytes path, bool strict, struc
 {
     out->route = NULL;
     out->allow[0] = 0;
+    const size_t base = bytes_have_prefix(path, bytes_of(ROUTES_BASE)) ? sizeof ROUTES_BASE - 1 : path.size;
+    const struct assent_bytes below = {path.base + base, path.size - base};
     for (uint32_t i = 0; i < routes_n; i++) {
         struct assent_bytes raw[ROUTES_CAPTURES_MAX];
-        if (!shape_matches(&routes[i], path, raw, out) || (strict && !words_match(&routes[i], raw, out)))
+        if (!shape_matches(&routes[i], routes[i].root ? path : below, raw, out) ||
+            (strict && !words_match(&routes[i], raw, out)))
             continue;
         if (!method_is(method, routes[i].method)) {
             size_t at = strlen(out->allow);

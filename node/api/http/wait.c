@@ -23,6 +23,7 @@ struct waiting {
     struct event_watch watch;
     uint64_t until_ms; /* of the loop's time */
     bool done;         /* the command is: what comes now is a status */
+    uint32_t results;
     size_t ns_size;
     uint8_t ns[NAMESPACE_BYTES_MAX];
     size_t query_size;
@@ -86,8 +87,13 @@ static enum request_next ended(struct request *r, int code, const struct codec_n
     if (data == NULL && w->done)
         return look(r); /* something was seen, or time is over */
     struct assent_bytes xid = codec_as_bytes(codec_get(data, "xid"));
-    request_answer(r, data);
-    if (is_end(data) || xid.size == 0 || xid.size > ASSENT_XID_BYTES_MAX)
+    const bool is_last =
+        is_end(data) || xid.size == 0 || xid.size > ASSENT_XID_BYTES_MAX ||
+        (w->done && (uv_now(r->node->loop) >= w->until_ms || r->node->state != NODE_RUNNING));
+    /* The status that directly follows the command's result rarely differs from it. */
+    if (++w->results != 2 || is_last)
+        request_answer(r, data);
+    if (is_last)
         return REQUEST_ANSWERED;
     if (!w->done) {
         w->done = true;
@@ -97,8 +103,6 @@ static enum request_next ended(struct request *r, int code, const struct codec_n
                           request_seen);
         return look(r);
     }
-    if (uv_now(r->node->loop) >= w->until_ms || r->node->state != NODE_RUNNING)
-        return REQUEST_ANSWERED;
     if (w->watch.seen != EVENT_SEEN_NOTHING)
         return look(r);
     r->watch_until_ms = w->until_ms;

@@ -150,7 +150,7 @@ static void answer_result(struct request *r, struct assent_bytes bytes)
         return;
     }
     if (r->face != NULL || bytes.size <= REQUEST_RESULT_BYTES_LARGE) /* else the worker does it */
-        request_open_result(r, &r->node->requests->arena, result.data);
+        request_open_result(r, bytes, &r->node->requests->arena, result.data);
     if (r->face != NULL) {
         face_ended(r, ASSENT_OK, result.data, nothing);
         return;

@@ -24,7 +24,7 @@ static void render(struct worker_job *job)
     codec_arena_init(&arena);
     bool good = result_decode(&arena, (struct assent_bytes){d->result, d->size}, &result);
     assert(good); /* it was, on the loop */
-    request_open_result(d->request, &arena, result.data);
+    request_open_result(d->request, (struct assent_bytes){d->result, d->size}, &arena, result.data);
     request_render(d->request, result.data);
     codec_arena_close(&arena);
 }

@@ -14,7 +14,8 @@ static const struct assent_bytes nothing = {NULL, 0};
  * the other binding to its namespace.  False: no form is left. */
 bool request_reseal(struct request *r);
 /* Decrypt the secret fields of the result, if the caller may read them. */
-void request_open_result(const struct request *r, struct codec_arena *arena, const struct codec_node *data);
+void request_open_result(const struct request *r, struct assent_bytes bytes, struct codec_arena *arena,
+                         const struct codec_node *data);
 
 /* ---- request_page.c ---- */
 

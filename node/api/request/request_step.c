@@ -45,10 +45,11 @@ int request_step(struct request *r, enum route_kind kind, struct assent_bytes by
     return status;
 }
 
-void request_open_result(const struct request *r, struct codec_arena *arena, const struct codec_node *data)
+void request_open_result(const struct request *r, struct assent_bytes bytes, struct codec_arena *arena,
+                         const struct codec_node *data)
 {
     mask_tree(arena, data);
-    if (r->kind == ROUTE_LEADER)
+    if (r->kind == ROUTE_LEADER || memmem(bytes.base, bytes.size, SEAL_MARK, sizeof SEAL_MARK - 1) == NULL)
         return;
     const struct request_reader reader = request_make_reader(
         r->node, &r->principal, (struct assent_bytes){r->bytes, r->bytes_size}, r->kind == ROUTE_QUERY);
