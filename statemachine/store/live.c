@@ -7,10 +7,11 @@
  * An earlier version of a page passes these checks.  It differs in rows that changed recently, so a memo in
  * memory keeps the version of each of those.
  *
- * Counters change with every command.  The last few rows of each table that were overwritten are therefore
- * kept in memory, and reach LMDB only when they are displaced or committed. */
+ * Most rows are counters, or last only as long as a step of a transaction.  A row that is put therefore stays
+ * in memory, and reaches LMDB only if it still exists at the next commit. */
 #include "statemachine/store/live.h"
 
+#include <bsd/sys/tree.h>
 #include <errno.h>
 #include <limits.h>
 #include <lmdb.h>
@@ -39,8 +40,6 @@
 #define ABSENT         0 /* in place of the version of a row */
 /* Most rows fit a buffer of this size. */
 #define SMALL_ROW_BYTES 512
-#define HOT_ROWS        4 /* of each table */
-#define HOT_ROW_BYTES   232
 
 struct header {
     uint32_t key_checksum; /* covers the size of the value too */
@@ -55,13 +54,21 @@ struct row {
     uint64_t key_hash;
 };
 
-/* LMDB has this row with a value of the same size, which may be outdated. */
-struct hot_row {
-    uint16_t key_size /* 0: unused */, value_size;
-    bool changed;
+/* A row that was put since the last commit.  Its key and value follow it. */
+struct recent_row {
+    RB_ENTRY(recent_row) tree;
+    struct assent_bytes key, value;
     uint64_t key_hash, hash;
-    uint8_t bytes[HOT_ROW_BYTES]; /* key and value */
+    bool stored; /* LMDB has an earlier version */
 };
+RB_HEAD(recent_rows, recent_row);
+
+static inline int compare_rows(const struct recent_row *a, const struct recent_row *b)
+{
+    return bytes_compare(a->key, b->key);
+}
+
+RB_GENERATE_INTERNAL(recent_rows, recent_row, tree, compare_rows, __attribute__((unused)) static)
 
 struct live {
     MDB_env *env;
@@ -70,8 +77,7 @@ struct live {
         MDB_dbi dbi;
         MDB_cursor *cursor; /* the next row is often on the same page; NULL: not open */
         uint32_t first;     /* the link to the first row */
-        uint32_t next_hot;  /* the one to displace */
-        struct hot_row hot[HOT_ROWS];
+        struct recent_rows recent;
     } tables[STORE_TABLE_NR];
     /* Of the last key in each slot that was changed or found absent.  Clients choose keys, so two of them may
      * have one hash. */
@@ -79,6 +85,7 @@ struct live {
         uint64_t version;
         uint8_t table, key_size, key[MEMO_KEY_BYTES];
     } memos[MEMOS];
+    uint64_t recent_bytes;
     char path[PATH_MAX];
 };
 
@@ -166,20 +173,38 @@ int live_open(struct live **out, const char *dir, uint64_t *limit_bytes, char *e
     return ASSENT_OK;
 }
 
+static void store_recent_row(struct live *live, enum store_table table, const struct recent_row *recent);
+
+static void drop_recent_row(struct live *live, struct table *t, struct recent_row *recent)
+{
+    live->recent_bytes -= sizeof(struct header) + recent->key.size + recent->value.size;
+    RB_REMOVE(recent_rows, &t->recent, recent);
+    free(recent);
+}
+
+static void empty_recent_rows(struct live *live, bool store)
+{
+    for (int i = 0; i < STORE_TABLE_NR; i++) {
+        for (struct recent_row *recent; (recent = RB_MIN(recent_rows, &live->tables[i].recent)) != NULL;) {
+            if (store)
+                store_recent_row(live, (enum store_table)i, recent);
+            drop_recent_row(live, &live->tables[i], recent);
+        }
+    }
+}
+
 void live_close(struct live *live)
 {
-    if (live != NULL)
-        close_environment(live);
+    if (live == NULL)
+        return;
+    empty_recent_rows(live, false);
+    close_environment(live);
     free(live);
 }
 
-static void store_hot_row(struct live *live, struct table *t, struct hot_row *hot);
-
 void live_commit(struct live *live)
 {
-    for (struct table *t = live->tables; t < live->tables + STORE_TABLE_NR; t++)
-        for (int i = 0; i < HOT_ROWS; i++)
-            store_hot_row(live, t, &t->hot[i]);
+    empty_recent_rows(live, true);
     const size_t id = mdb_txn_id(live->txn);
     CALL_LMDB(mdb_txn_commit(live->txn), "commit");
     for (int i = 0; i < STORE_TABLE_NR; i++)
@@ -194,7 +219,7 @@ void live_commit(struct live *live)
 
 uint64_t live_measure_rows(struct live *live)
 {
-    uint64_t bytes = 0;
+    uint64_t bytes = live->recent_bytes;
     for (int i = 0; i < STORE_TABLE_NR; i++) {
         MDB_stat stat;
         CALL_LMDB(mdb_stat(live->txn, live->tables[i].dbi, &stat), "count");
@@ -271,17 +296,19 @@ static void verify_link(const struct table *t, const struct row *previous, const
 
 /* ---- reads ---- */
 
-static struct hot_row *find_hot_row(struct table *t, struct assent_bytes key)
+static struct recent_row *find_recent_row(struct table *t, struct assent_bytes key)
 {
-    for (struct hot_row *hot = t->hot; hot < t->hot + HOT_ROWS; hot++)
-        if (hot->key_size == key.size && memcmp(hot->bytes, key.base, key.size) == 0)
-            return hot;
-    return NULL;
+    struct recent_row probe = {.key = key};
+    return RB_FIND(recent_rows, &t->recent, &probe);
 }
 
-static struct assent_bytes view_hot_value(const struct hot_row *hot)
+static const struct recent_row *seek_recent_row(struct table *t, struct assent_bytes from, bool forward)
 {
-    return (struct assent_bytes){hot->bytes + hot->key_size, hot->value_size};
+    struct recent_row probe = {.key = from};
+    struct recent_row *next = forward || from.size > 0 ? RB_NFIND(recent_rows, &t->recent, &probe) : NULL;
+    if (forward)
+        return next;
+    return next != NULL ? RB_PREV(recent_rows, NULL, next) : RB_MAX(recent_rows, &t->recent);
 }
 
 static struct table *open_table(struct live *live, enum store_table number)
@@ -344,25 +371,33 @@ static bool search_key(const struct live *live, const struct table *t, struct as
     return false;
 }
 
-bool live_get(struct live *live, enum store_table table, struct assent_bytes key, struct assent_bytes *value)
+/* `row` comes from describe_key().  Sets its value, and returns whether LMDB has it. */
+static bool find_stored_row(struct live *live, struct row *row, uint64_t *hash)
 {
-    struct row previous, row;
-    if (live->tables[table].first == NO_LINK)
-        return false;
-    const struct hot_row *hot = find_hot_row(&live->tables[table], key);
-    if (hot != NULL) {
-        *value = view_hot_value(hot);
-        return true;
-    }
-    const struct row sought = describe_key(table, key);
-    const struct memo *memo = find_memo(live, &sought);
+    struct row previous, found;
+    const struct memo *memo = find_memo(live, row);
     if (memo != NULL && memo->version == ABSENT) /* most settings are */
         return false;
-    if (!search_key(live, open_table(live, table), key, &previous, &row)) {
-        write_memo(live, &sought);
+    if (!search_key(live, open_table(live, row->table), row->key, &previous, &found)) {
+        write_memo(live, row);
         return false;
     }
-    (void)verify_value(&row);
+    *hash = verify_value(&found);
+    row->value = found.value;
+    return true;
+}
+
+bool live_get(struct live *live, enum store_table table, struct assent_bytes key, struct assent_bytes *value)
+{
+    uint64_t hash;
+    const struct recent_row *recent = find_recent_row(&live->tables[table], key);
+    if (recent != NULL)
+        *value = recent->value;
+    if (recent != NULL || live->tables[table].first == NO_LINK)
+        return recent != NULL;
+    struct row row = describe_key(table, key);
+    if (!find_stored_row(live, &row, &hash))
+        return false;
     *value = row.value;
     return true;
 }
@@ -379,12 +414,18 @@ bool live_seek(struct live *live, enum store_table table, struct assent_bytes fr
         read_previous(live, t, &next, &previous);
     }
     const struct row *row = forward ? &next : &previous;
+    const struct recent_row *recent = seek_recent_row(t, from, forward);
+    if (recent != NULL && (!row->exists || (forward ? bytes_compare(recent->key, row->key)
+                                                    : bytes_compare(row->key, recent->key)) <= 0)) {
+        *key = recent->key;
+        *value = recent->value;
+        return true;
+    }
     if (!row->exists)
         return false;
     (void)verify_value(row);
-    const struct hot_row *hot = find_hot_row(t, row->key);
     *key = row->key;
-    *value = hot != NULL ? view_hot_value(hot) : row->value;
+    *value = row->value;
     return true;
 }
 
@@ -418,92 +459,74 @@ static void write_link(struct live *live, struct table *t, struct row previous, 
         free(copy);
 }
 
-static void store_hot_row(struct live *live, struct table *t, struct hot_row *hot)
+static void store_recent_row(struct live *live, enum store_table table, const struct recent_row *recent)
 {
-    struct row previous, row;
-    if (!hot->changed)
-        return;
-    const struct assent_bytes key = {hot->bytes, hot->key_size};
-    if (!search_key(live, open_table(live, (enum store_table)(t - live->tables)), key, &previous, &row) ||
-        row.value.size != hot->value_size)
+    struct table *t = open_table(live, table);
+    struct row previous, next;
+    if (search_key(live, t, recent->key, &previous, &next) != recent->stored)
         fail_damaged();
-    row.key = key;
-    row.value = view_hot_value(hot);
-    row.header.checksum = (uint32_t)hot->hash;
-    write_row(live, t, &row, MDB_CURRENT);
-    hot->changed = false;
+    const struct row row = {
+        .exists = true,
+        .key = recent->key,
+        .value = recent->value,
+        .header = {compute_key_checksum(recent->key_hash, recent->value.size), (uint32_t)recent->hash,
+                   recent->stored ? next.header.link : compute_link(&next)},
+        .table = table,
+        .key_hash = recent->key_hash,
+    };
+    if (!recent->stored)
+        write_link(live, t, previous, compute_link(&row));
+    write_row(live, t, &row, recent->stored ? MDB_CURRENT : 0);
 }
 
-static void drop_hot_row(struct live *live, struct table *t, struct hot_row *hot)
+/* Copies the key of `model`, and leaves the bytes of the value undefined. */
+static struct recent_row *add_recent_row(struct live *live, struct table *t, struct recent_row model,
+                                         size_t value_size)
 {
-    if (hot == NULL)
-        return;
-    store_hot_row(live, t, hot);
-    hot->key_size = 0;
-}
-
-/* `row` has just been written. */
-static void keep_hot_row(struct live *live, struct table *t, const struct row *row, uint64_t hash)
-{
-    if (row->key.size + row->value.size > HOT_ROW_BYTES)
-        return;
-    struct hot_row *hot = &t->hot[t->next_hot++ % HOT_ROWS];
-    drop_hot_row(live, t, hot);
-    hot->key_size = (uint16_t)row->key.size;
-    hot->value_size = (uint16_t)row->value.size;
-    hot->key_hash = row->key_hash;
-    hot->hash = hash;
-    struct row_writer w = {hot->bytes, 0, sizeof hot->bytes};
-    row_put(&w, row->key.base, row->key.size);
-    row_put(&w, row->value.base, row->value.size);
-}
-
-static void change_hot_row(struct hot_row *hot, struct assent_bytes value, struct row_sum *sum)
-{
-    struct row_writer w = {hot->bytes, hot->key_size, sizeof hot->bytes};
-    row_put(&w, value.base, value.size);
-    totals_remove_row(sum, hot->hash);
-    hot->hash = totals_hash_row(hot->key_hash, value, value.size);
-    totals_add_row(sum, hot->hash);
-    hot->changed = true;
+    struct recent_row *recent = store_require_memory(malloc(sizeof *recent + model.key.size + value_size));
+    *recent = model;
+    recent->key.base = memcpy(recent + 1, model.key.base, model.key.size);
+    recent->value = (struct assent_bytes){recent->key.base + recent->key.size, value_size};
+    RB_INSERT(recent_rows, &t->recent, recent);
+    live->recent_bytes += sizeof(struct header) + model.key.size + value_size;
+    return recent;
 }
 
 bool live_put(struct live *live, enum store_table table, struct assent_bytes key, struct assent_bytes value,
               struct row_sum *sum)
 {
-    struct table *t = open_table(live, table);
-    struct hot_row *hot = find_hot_row(t, key);
-    if (hot != NULL && hot->value_size == value.size) {
-        change_hot_row(hot, value, sum);
-        return true;
+    struct table *t = &live->tables[table];
+    struct recent_row *recent = find_recent_row(t, key);
+    bool existed = recent != NULL;
+    if (recent == NULL) {
+        struct row row = describe_key(table, key);
+        struct recent_row model = {.key = key, .key_hash = row.key_hash};
+        existed = model.stored = t->first != NO_LINK && find_stored_row(live, &row, &model.hash);
+        recent = add_recent_row(live, t, model, value.size);
+    } else if (recent->value.size != value.size) {
+        struct recent_row model = *recent;
+        model.key = key;
+        drop_recent_row(live, t, recent);
+        recent = add_recent_row(live, t, model, value.size);
     }
-    drop_hot_row(live, t, hot);
-    struct row previous, next, row = describe_key(table, key);
-    const bool existed = search_key(live, t, key, &previous, &next);
-    row.exists = true;
-    row.value = value;
-    const uint64_t hash = totals_hash_row(row.key_hash, value, value.size);
-    row.header = (struct header){compute_key_checksum(row.key_hash, value.size), (uint32_t)hash,
-                                 existed ? next.header.link : compute_link(&next)};
     if (existed)
-        totals_remove_row(sum, verify_value(&next));
-    else
-        write_link(live, t, previous, compute_link(&row));
-    write_row(live, t, &row, existed ? MDB_CURRENT : 0);
-    totals_add_row(sum, hash);
-    if (existed)
-        keep_hot_row(live, t, &row, hash);
+        totals_remove_row(sum, recent->hash);
+    if (value.size > 0)
+        memcpy((uint8_t *)(recent + 1) + key.size, value.base, value.size);
+    recent->hash = totals_hash_row(recent->key_hash, value, value.size);
+    totals_add_row(sum, recent->hash);
     return existed;
 }
 
-bool live_delete(struct live *live, enum store_table table, struct assent_bytes key, struct row_sum *sum)
+/* False: LMDB has no such row. */
+static bool delete_stored_row(struct live *live, enum store_table table, struct assent_bytes key,
+                              uint64_t *hash)
 {
     struct row previous, row;
     struct table *t = open_table(live, table);
-    drop_hot_row(live, t, find_hot_row(t, key));
     if (!search_key(live, t, key, &previous, &row))
         return false;
-    totals_remove_row(sum, verify_value(&row));
+    *hash = verify_value(&row);
     read_previous(live, t, &row, &previous);
     write_link(live, t, previous, row.header.link);
     MDB_val k = wrap_bytes(key), v;
@@ -512,5 +535,20 @@ bool live_delete(struct live *live, enum store_table table, struct assent_bytes 
     row.exists = false;
     row.key = key;
     write_memo(live, &row);
+    return true;
+}
+
+bool live_delete(struct live *live, enum store_table table, struct assent_bytes key, struct row_sum *sum)
+{
+    uint64_t hash = 0;
+    struct recent_row *recent = find_recent_row(&live->tables[table], key);
+    const bool stored = (recent == NULL || recent->stored) && delete_stored_row(live, table, key, &hash);
+    if (recent == NULL && !stored)
+        return false;
+    if (recent != NULL && recent->stored != stored)
+        fail_damaged();
+    totals_remove_row(sum, recent != NULL ? recent->hash : hash);
+    if (recent != NULL)
+        drop_recent_row(live, &live->tables[table], recent);
     return true;
 }
