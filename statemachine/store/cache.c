@@ -290,22 +290,26 @@ uint64_t cache_measure_changes(const struct cache *cache)
 }
 
 /* In the order of the keys, because RocksDB inserts neighbouring keys faster. */
-static void stage_keyspace(struct cache *cache, struct keyspace *keyspace)
+static void stage_keyspace(struct cache *cache, struct keyspace *keyspace, uint64_t batch_bytes)
 {
+    uint64_t left = 0;
     struct cache_entry *e = cache_seek_entry(keyspace, (struct assent_bytes){NULL, 0}, true), *next;
-    for (; e != NULL; e = cache_step_entry(e, true)) {
+    for (; e != NULL; e = cache_step_entry(e, true), left++) {
         rocks_stage(cache->rocks, e->key, e->value);
         if (is_vacant(keyspace->vacancy, e->key))
             copy_key(&keyspace->vacancy->lower, e->key);
     }
     RB_INIT(&keyspace->tree);
-    for (e = TAILQ_FIRST(&keyspace->dirty); e != NULL; e = next) {
+    /* A large batch may displace only half of the clean entries.  Its newest ones are those of open
+     * transactions, in every keyspace. */
+    const uint64_t kept = left * (cache->clean_bytes_max / 2) / (batch_bytes + 1);
+    for (e = TAILQ_FIRST(&keyspace->dirty); e != NULL; e = next, left--) {
         next = TAILQ_NEXT(e, list);
         unlink_entry(cache, e);
         e->dirty = e->ordered = false;
         e->stored = true;
         /* LMDB serves the live state, and nobody looks up the keys of indexes. */
-        if (e->key.base[0] >= KEYSPACE_HISTORY && e->value != NULL && e->value->size > 0)
+        if (left <= kept && e->key.base[0] >= KEYSPACE_HISTORY && e->value != NULL && e->value->size > 0)
             link_entry(cache, e);
         else
             destroy_entry(cache, e);
@@ -314,8 +318,9 @@ static void stage_keyspace(struct cache *cache, struct keyspace *keyspace)
 
 void cache_write_back(struct cache *cache)
 {
+    const uint64_t batch_bytes = cache->dirty_bytes;
     for (int i = 0; i < KEYSPACE_NR; i++)
-        stage_keyspace(cache, &cache->keyspaces[i]);
+        stage_keyspace(cache, &cache->keyspaces[i], batch_bytes);
     rocks_write(cache->rocks);
     cache->generation++;
     cache_close_iterators(cache);

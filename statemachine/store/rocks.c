@@ -24,8 +24,9 @@
 #define DAMAGE_MARK "damaged"
 /* More than an open writes. */
 #define OPEN_BYTES 262144
-/* The memory of a larger batch is not used again. */
-#define KEPT_BATCH_BYTES 2097152
+/* The memory of a batch is used again unless it exceeds this share of a memtable, as a divisor.  Batches under
+ * heavy load are half as large, and fresh pages for each would take 7 % of a follower's event loop. */
+#define KEPT_BATCH_SHARE 4
 /* At either number, writers should pause. */
 #define UNFLUSHED_MEMTABLES_MAX 2
 #define LEVEL0_FILES_MAX        24
@@ -498,7 +499,7 @@ void rocks_write(struct rocks *rocks)
     (void)rocksdb_writebatch_data(rocks->batch, &size);
     rocks->overdraft_bytes += size;
     rocksdb_writebatch_clear(rocks->batch);
-    if (size <= KEPT_BATCH_BYTES)
+    if (size <= rocks->file_bytes / KEPT_BATCH_SHARE)
         return;
     rocksdb_writebatch_destroy(rocks->batch); /* clearing keeps its memory */
     rocks->batch = rocksdb_writebatch_create();
