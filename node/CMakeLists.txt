@@ -231,7 +231,16 @@ add_library(assent_node STATIC
     leader/checks/commit_check.c
     leader/checks/decision_check.c
     leader/resources/evidence.c
+    leader/call_audit.c
+    leader/call_response.c
+    leader/database_call.c
+    leader/execution_call.c
     leader/fault_call.c
+    leader/local_call.c
+    leader/member_call.c
+    leader/snapshot_call.c
+    leader/status_call.c
+    leader/tso_call.c
     leader/preflight.c
     leader/wait_call.c
     leader/forward.c

@@ -9,7 +9,7 @@
 #include "common/codec/level.h"
 #include "common/codec/seata_url.h"
 #include "node/leader/forward.h"
-#include "node/leader/leader_call.h"
+#include "node/leader/leader_call_private.h"
 #include "node/replica/context.h"
 
 /* What an answer of another node may take longer than one of this node. */
@@ -436,4 +436,32 @@ void manager_calls_close(struct manager_calls *calls)
         end(call, ASSENT_SHUTDOWN, 0, NULL);
     }
     uv_close((uv_handle_t *)&calls->timer, on_closed);
+}
+
+static void on_manager(void *data, int status, uint8_t branch_status, const char *error)
+{
+    struct leader_call *call = data;
+    struct codec_writer w;
+    codec_writer_init(&w);
+    call_open_result(&w, 3);
+    codec_pair_uint(&w, "status", (uint64_t)status);
+    codec_pair_uint(&w, "branchStatus", branch_status);
+    codec_pair_cstr(&w, "error", error != NULL ? error : "");
+    call_finish(call, &w);
+}
+
+int call_start_manager(struct leader_call *call, const struct codec_node *args)
+{
+    return manager_call_serve(call->node, args, on_manager, call);
+}
+
+/* `cb` fires before this returns. */
+int call_take_manager_answer(struct leader_call *call, const struct codec_node *args)
+{
+    struct codec_writer w;
+    codec_writer_init(&w);
+    call_open_result(&w, 1);
+    codec_pair_bool(&w, "taken", manager_call_answer(call->node, args));
+    call_finish(call, &w);
+    return ASSENT_OK;
 }

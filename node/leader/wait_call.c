@@ -7,6 +7,7 @@
 #include "common/codec/bytes.h"
 #include "common/codec/text.h"
 #include "node/executor/executor.h"
+#include "node/leader/leader_call_private.h"
 #include "node/replica/context.h"
 
 #define ROWS_READ_MAX     10000u /* of branches, for one request */
@@ -108,4 +109,41 @@ void wait_call_write(struct node *node, const struct codec_node *args, struct co
     codec_list(out, l.n);
     codec_raw(out, codec_written(&l.rows));
     codec_writer_close(&l.rows);
+}
+
+static void on_waits_current(struct read_wait *wait, int status)
+{
+    struct leader_call *call = wait->data;
+    struct codec_arena arena;
+    struct codec_writer w;
+    if (status != ASSENT_OK || !wait->local || !node_sm_enter(call->node)) {
+        call_fail(call, status == ASSENT_SHUTDOWN ? status : ASSENT_NOT_LEADER, NULL);
+        return;
+    }
+    call_set_position(call);
+    codec_arena_init(&arena);
+    codec_writer_init(&w);
+    call_open_result(&w, 1);
+    wait_call_write(call->node,
+                    codec_parse(&arena, (struct assent_bytes){call->answer.base, call->answer.size}), &w);
+    node_sm_leave(call->node);
+    codec_arena_close(&arena);
+    call_finish(call, &w);
+}
+
+/* Until the state is known to be current, `answer` holds the arguments. */
+int call_start_waits(struct leader_call *call, const struct codec_node *args)
+{
+    struct codec_writer w;
+    if (!wait_call_validate(args)) {
+        call->why = "field 'xids' must be a list of at most 1000 xids";
+        return ASSENT_INVALID;
+    }
+    codec_writer_init(&w);
+    codec_value(&w, args);
+    call->answer = call_copy_bytes(codec_written(&w));
+    codec_writer_close(&w);
+    call->wait.gate.data = call;
+    read_gate_wait(call->node->reads, &call->wait.gate, on_waits_current);
+    return ASSENT_OK;
 }
