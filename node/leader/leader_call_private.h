@@ -78,7 +78,9 @@ int call_start_verify(struct leader_call *call, const struct codec_node *args);
 /* execution_call.c; it copies the command */
 int call_start_execution(struct leader_call *call, struct assent_bytes bytes);
 /* local_call.c */
-int call_serve_own_state(struct leader_call *call, const struct codec_node *args);
+int call_list_faults(struct leader_call *call, const struct codec_node *args);
+int call_replace_faults(struct leader_call *call, const struct codec_node *args);
+int call_start_preflight(struct leader_call *call, const struct codec_node *args);
 /* manager_call.c */
 int call_start_manager(struct leader_call *call, const struct codec_node *args);
 int call_take_manager_answer(struct leader_call *call, const struct codec_node *args);
@@ -89,8 +91,7 @@ int call_start_backup_audit(struct leader_call *call, const struct codec_node *a
 int call_start_own_snapshot(struct leader_call *call, const struct codec_node *args);
 int call_start_snapshot(struct leader_call *call, const struct codec_node *args);
 /* status_call.c */
-int call_start_capacity(struct leader_call *call, const struct codec_node *args);
-int call_start_participants(struct leader_call *call, const struct codec_node *args);
+int call_start_status(struct leader_call *call, const struct codec_node *args);
 /* tso_call.c */
 int call_start_tso(struct leader_call *call, const struct codec_node *args);
 /* wait_call.c */

@@ -30,53 +30,45 @@ static void put_participant(void *data, const struct executor_participant *p)
         codec_text(w, p->open_paths[i]);
 }
 
-/* Only the leader that still is one makes calls. */
-static void on_participants(struct raftlog_read *req, int status)
+static void write_participants(struct node *node, struct codec_writer *w)
 {
-    struct leader_call *call = req->data;
-    if (status != ASSENT_OK) {
-        call_fail(call, status, NULL);
-        return;
-    }
-    call_set_position(call);
     uint32_t n = 0;
-    struct codec_writer w;
-    codec_writer_init(&w);
-    call_open_result(&w, 3);
-    codec_pair_uint(&w, "nodeId", call->node->config->id);
-    codec_pair_uint(&w, "orphans", call->node->orphans->metrics.orphans);
-    codec_cstr(&w, "participants");
-    executor_participants(call->node->executor, count_participant, &n);
-    codec_list(&w, n);
-    executor_participants(call->node->executor, put_participant, &w);
-    call_finish(call, &w);
+    call_open_result(w, 3);
+    codec_pair_uint(w, "nodeId", node->config->id);
+    codec_pair_uint(w, "orphans", node->orphans->metrics.orphans);
+    codec_cstr(w, "participants");
+    executor_participants(node->executor, count_participant, &n);
+    codec_list(w, n);
+    executor_participants(node->executor, put_participant, w);
 }
 
-static void on_capacity(struct raftlog_read *req, int status)
+static void write_capacity(struct node *node, struct codec_writer *w)
+{
+    call_open_result(w, UTILIZATION_RESULT_PAIRS);
+    utilization_write_result(node->utilization, w);
+}
+
+static void (*const writers[])(struct node *node, struct codec_writer *w) = {
+    [SPECIAL_PARTICIPANTS] = write_participants, [SPECIAL_CAPACITY] = write_capacity};
+
+static void on_confirmed(struct raftlog_read *req, int status)
 {
     struct leader_call *call = req->data;
+    struct codec_writer w;
     if (status != ASSENT_OK) {
         call_fail(call, status, NULL);
         return;
     }
     call_set_position(call);
-    struct codec_writer w;
     codec_writer_init(&w);
-    call_open_result(&w, UTILIZATION_RESULT_PAIRS);
-    utilization_write_result(call->node->utilization, &w);
+    writers[call->special](call->node, &w);
     call_finish(call, &w);
 }
 
-int call_start_participants(struct leader_call *call, const struct codec_node *args)
+/* A deposed leader would report an idle cluster, so leadership is confirmed first. */
+int call_start_status(struct leader_call *call, const struct codec_node *args)
 {
     (void)args;
     call->wait.read.data = call;
-    return raftlog_read(call->node->log, &call->wait.read, on_participants);
-}
-
-int call_start_capacity(struct leader_call *call, const struct codec_node *args)
-{
-    (void)args;
-    call->wait.read.data = call;
-    return raftlog_read(call->node->log, &call->wait.read, on_capacity);
+    return raftlog_read(call->node->log, &call->wait.read, on_confirmed);
 }

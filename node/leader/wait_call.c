@@ -74,7 +74,8 @@ static void write_wait(void *data, const struct sm_wait *wait)
     l->n++;
 }
 
-bool wait_call_validate(const struct codec_node *args)
+/* Are these a list of xids and a namespace, within their limits? */
+static bool validate_arguments(const struct codec_node *args)
 {
     const struct codec_node *xids = codec_at(args, ARGUMENT_XIDS);
     bool valid = codec_kind(xids) == CODEC_LIST && codec_size(xids) <= ASSENT_PAGE_ROWS_MAX &&
@@ -86,7 +87,8 @@ bool wait_call_validate(const struct codec_node *args)
     return valid;
 }
 
-void wait_call_write(struct node *node, const struct codec_node *args, struct codec_writer *out)
+/* Between node_sm_enter() and node_sm_leave(). */
+static void write_waits(struct node *node, const struct codec_node *args, struct codec_writer *out)
 {
     const struct codec_node *xids = codec_at(args, ARGUMENT_XIDS);
     const struct assent_bytes ns = codec_as_bytes(codec_at(args, ARGUMENT_NAMESPACE));
@@ -124,8 +126,8 @@ static void on_waits_current(struct read_wait *wait, int status)
     codec_arena_init(&arena);
     codec_writer_init(&w);
     call_open_result(&w, 1);
-    wait_call_write(call->node,
-                    codec_parse(&arena, (struct assent_bytes){call->answer.base, call->answer.size}), &w);
+    write_waits(call->node, codec_parse(&arena, (struct assent_bytes){call->answer.base, call->answer.size}),
+                &w);
     node_sm_leave(call->node);
     codec_arena_close(&arena);
     call_finish(call, &w);
@@ -135,7 +137,7 @@ static void on_waits_current(struct read_wait *wait, int status)
 int call_start_waits(struct leader_call *call, const struct codec_node *args)
 {
     struct codec_writer w;
-    if (!wait_call_validate(args)) {
+    if (!validate_arguments(args)) {
         call->why = "field 'xids' must be a list of at most 1000 xids";
         return ASSENT_INVALID;
     }
