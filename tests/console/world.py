@@ -27,6 +27,13 @@ class World:
 
     def __init__(self, build: str) -> None:
         self.cluster = Cluster(build, 3)
+        try:
+            self.start()
+        except BaseException:
+            self.cluster.close()
+            raise
+
+    def start(self) -> None:
         self.cluster.start()
         self.dir = self.cluster.folder
         self.bank_a = "http://" + self.cluster.start_bank("alice=100000")[1]
@@ -44,8 +51,8 @@ class World:
         self.browser = webdriver.Chrome(service=Service(str(shutil.which("chromedriver"))), options=options)
 
     def close(self) -> None:
-        self.browser.quit()
-        self.cluster.close()
+        with contextlib.closing(self.cluster):
+            self.browser.quit()
 
     def api(self, method: str, path: str, body: Any = None, node: int = 0, namespace: str = "") -> Any:
         _, text = self.cluster.nodes[node].request(method, "/api/v1" + path, body,
