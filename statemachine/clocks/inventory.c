@@ -5,6 +5,7 @@
 
 #include "statemachine/shared/apply_clocks.h"
 #include "statemachine/shared/audit.h"
+#include "statemachine/shared/move_state.h"
 #include "statemachine/shared/usage.h"
 #include "statemachine/store/row.h"
 
@@ -55,6 +56,15 @@ static struct store_key behind(struct assent_bytes name)
     return k;
 }
 
+/* Is it a sequence that has left for another cluster with its namespace? */
+static bool has_moved(struct apply *a, const struct kind *kind, struct assent_bytes name)
+{
+    struct store_key owner;
+    struct move m;
+    return kind->heads == STORE_SEQUENCES && move_find_sequence_owner(a->txn, name, &owner) &&
+           move_load(a->txn, key_bytes(&owner), a->now_us, &m) && m.status == MOVE_MOVED;
+}
+
 /* A page of names in their order; `next` is the `after` of the following one, nil on the last. */
 int query_inventory(struct apply *a)
 {
@@ -78,10 +88,13 @@ int query_inventory(struct apply *a)
     for (; there && starts_with(key, prefix) && n < limit; n++) {
         const uint8_t *end = memchr(key.base, 0, key.size);
         name = (struct assent_bytes){key.base, end != NULL ? (size_t)(end - key.base) : key.size};
-        codec_map(&rows, 1 + kind->counts);
+        const bool moved = has_moved(a, kind, name);
+        codec_map(&rows, 1u + kind->counts + moved);
         codec_pair_text(&rows, "name", name);
         if (kind->counts)
             codec_pair_uint(&rows, "value", row_take_u64(&value));
+        if (moved)
+            codec_pair_bool(&rows, "moved", true);
         from = behind(name);
         there = store_cursor_seek(&cursor, key_bytes(&from), &key, &value);
     }

@@ -68,7 +68,7 @@ def the_check_names_all_that_is_missing(old: Cluster, new: Cluster, pg: Postgres
 
 def an_open_transaction_keeps_the_namespace(old: Cluster, new: Cluster) -> None:
     old.call("POST", "/transaction/begin", {"xid": "slow", "timeoutMs": 0}, "shop")
-    expect(move(old, new, "--wait", "100ms"), 1, "slow ACTIVE", "1 transactions have not finished")
+    expect(move(old, new, "--wait", "100ms"), 1, "slow ACTIVE", "1 open transaction and 0 reviews")
     assert (read_status(old), read_status(new)) == ("LEAVING", "ARRIVING")
     old.call("POST", "/transaction/commit", {"xid": "slow"}, "shop")
     expect(move(old, new, "--abandon"), 0, "stays in the source")
@@ -171,6 +171,9 @@ def former_clusters_are_fenced(a: Cluster, b: Cluster, c: Cluster) -> None:
     expect(move(b, c), 0)
     expect(move(a, c, "--sequences", "forgotten"), 0, c.nodes[0].url)
     assert c.call("POST", "/sequence/forgotten", {}, "shop")["first"] == 6
+    assert a.call("GET", "/clocks/sequence")["names"] == [{"name": "forgotten", "value": 5, "moved": True}]
+    a.call("POST", "/sequence/kept", {}, "bank")
+    expect(move(a, c, "--dry-run", "--force", namespace="bank"), 0, "refuses them to the namespace: kept")
     with Cluster(BUILD, backup=a.folder / "backup") as restored:
         expect(move(restored, c), 1, "the source serves it again")
         expect(move(restored, c, "--force"), 0, c.nodes[0].url)

@@ -74,11 +74,13 @@ static void check_namespace(struct check *c)
                           json_is_true(json_object_get(target->state, "configured"))))
         ADD(c->problems, "the target has transactions, business types or topics in a namespace of this name");
     if (mover_get_number(summary, "suspended") > 0)
-        ADD(c->problems, "%lld suspended transactions wait for an operator ('txn list status=SUSPENDED')",
-            mover_get_number(summary, "suspended"));
+        ADD(c->problems,
+            "an operator must resolve %lld suspended transaction%s ('txn list status=SUSPENDED')",
+            COUNTED(mover_get_number(summary, "suspended")));
     if (mover_get_number(source->state, "flagged") > 0)
-        ADD(c->problems, "%lld outcomes wait for a review ('txn list outcome=IN_DOUBT,HEURISTIC,UNVERIFIED')",
-            mover_get_number(source->state, "flagged"));
+        ADD(c->problems,
+            "an operator must review %lld outcome%s ('txn list outcome=IN_DOUBT,HEURISTIC,UNVERIFIED')",
+            COUNTED(mover_get_number(source->state, "flagged")));
     if (json_is_false(json_object_get(settings, "presumeAbort")))
         ADD(c->problems, "the source was restored, and presumeAbort has not been set since");
     if (mover_has_status(source, "SERVED") && !c->m->force && is_unused(source->state) &&
@@ -260,8 +262,10 @@ static void note_other_sequences(struct mover *m, const json_t *moving, json_t *
     json_t *page = mover_send(m, &m->source, "GET", "/clocks/sequence?limit=1000", NULL);
     const json_t *rows = json_object_get(page, "names");
     for (size_t i = 0; i < json_array_size(rows); i++) {
-        const char *name = mover_get_text(json_array_get(rows, i), "name");
-        if (json_object_get(moving, name) == NULL && n++ < SHOWN_NAMES_MAX)
+        const json_t *row = json_array_get(rows, i);
+        const char *name = mover_get_text(row, "name");
+        if (json_object_get(moving, name) == NULL && !json_is_true(json_object_get(row, "moved")) &&
+            n++ < SHOWN_NAMES_MAX)
             size +=
                 (size_t)snprintf(names + size, sizeof names - size, "%s%.128s", size > 0 ? ", " : "", name);
     }

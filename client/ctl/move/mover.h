@@ -42,6 +42,9 @@ bool mover_has_text(const json_t *list, const json_t *text);
 /* Returns `body` with the fields for the audit log. */
 json_t *mover_add_record(const struct mover *m, json_t *body);
 
+/* The arguments for "%lld transaction%s". */
+#define COUNTED(n) (n), (n) == 1 ? "" : "s"
+
 /* These wrap their lines.  With --json, the first prints nothing. */
 __attribute__((format(printf, 2, 3))) void mover_say(const struct mover *m, const char *format, ...);
 __attribute__((format(printf, 2, 3))) void mover_fail(struct mover *m, const char *format, ...);

@@ -187,7 +187,8 @@ static void copy_history(struct mover *m)
 {
     int64_t report_ms = ctl_now_ms() + PROGRESS_MS;
     json_int_t reported_lag_ms = 0;
-    mover_say(m, "copying %lld transactions while the source serves", get_number(&m->source, "transactions"));
+    mover_say(m, "copying %lld transaction%s while the source serves",
+              COUNTED(get_number(&m->source, "transactions")));
     m->page_bytes = PAGE_BYTES_MIN;
     while (m->code == EXIT_DONE) {
         const int64_t began_ms = ctl_now_ms();
@@ -244,9 +245,9 @@ static void seal_source(struct mover *m)
     list_obstacles(m, "outcome=HEURISTIC,UNVERIFIED");
     mover_fail(
         m,
-        "%lld transactions have not finished and %lld wait for a review, so the source serves the namespace "
+        "the move waits for %lld open transaction%s and %lld review%s, so the source serves the namespace "
         "again. Finish them or raise --wait, and repeat the command.",
-        get_number(&m->source, "unfinished"), get_number(&m->source, "flagged"));
+        COUNTED(get_number(&m->source, "unfinished")), COUNTED(get_number(&m->source, "flagged")));
 }
 
 /* ---- ending ---- */
@@ -375,8 +376,8 @@ void move_transfer_namespace(struct mover *m)
         move_copy_limits(m);
     if (m->dry_run) {
         if (m->code == EXIT_DONE)
-            mover_say(m, "the namespace can move, with %lld transactions, of which %lld are open",
-                      get_number(&m->source, "transactions"), get_number(&m->source, "unfinished"));
+            mover_say(m, "the namespace can move, with %lld transaction%s (%lld open)",
+                      COUNTED(get_number(&m->source, "transactions")), get_number(&m->source, "unfinished"));
         return;
     }
     const bool was_open = has_opened(m);
