@@ -10,7 +10,7 @@ trap 'rm -rf "$root"' EXIT
 unset CMAKE_GENERATOR MAKEFLAGS MAKELEVEL
 git -C "$source" rev-parse --git-dir >/dev/null 2>&1 || { echo "SKIPPED: $source is not a git clone"; exit 77; }
 
-git clone -q "file://$source" "$root/elsewhere"
+git clone -q --depth 1 "file://$source" "$root/elsewhere"
 cd "$root/elsewhere"
 cmake -B build -DCMAKE_C_COMPILER="$cc" -DASSENT_TESTS=OFF -DCMAKE_BUILD_TYPE=None \
     -DCMAKE_RULE_MESSAGES=OFF >"$root/log" || { cat "$root/log"; exit 1; }

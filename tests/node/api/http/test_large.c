@@ -20,11 +20,14 @@
 #define MIB    (1024u * 1024)
 
 /* Sanitizers make everything slower, and free memory of other threads in this one.  The thread
- * sanitizer is there for races; its factor differs too much to judge processor time by it. */
+ * sanitizer is there for races; its factor differs too much to judge processor time by it.  Races do not
+ * depend on the number of values, so there most bodies are smaller, but still go to the worker. */
 #if defined(__SANITIZE_THREAD__)
-#define SLOWER 100
+#define SLOWER  100
+#define SMALLER 16
 #else
-#define SLOWER 8
+#define SLOWER  8
+#define SMALLER 1
 #endif
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
 #define TURN_LIMIT_US (TURN_LONG_MS * 1000 * SLOWER)
@@ -103,7 +106,9 @@ static void refused_bodies_do_not_stop_the_loop(void **state)
         {"a huge number", RPC, "{\"jsonrpc\":", "9", "}", 400},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        char *body = body_of(rows[i].head, rows[i].piece, BODY, rows[i].tail);
+        /* a payload is refused only for its size */
+        const size_t size = strstr(rows[i].name, "payload") != NULL ? BODY : BODY / SMALLER;
+        char *body = body_of(rows[i].head, rows[i].piece, size, rows[i].tail);
         expect(rows[i].name, rows[i].path, body, rows[i].status);
         free(body);
     }
@@ -134,10 +139,10 @@ static void commands_of_full_size_do_not_stop_the_loop(void **state)
         size_t size;       /* of a payload */
     } rows[] = {
         {"texts", BEGIN, "branch", "x", 4, MIB - 4096},
-        {"escapes", BEGIN, "branch", "\\u0041", 4, MIB - 4096},
-        {"beyond ASCII", BEGIN, "branch", "\xe4\xb8\xad", 4, MIB - 4096},
-        {"many branches", BEGIN, "branch", "x", ASSENT_BRANCHES_MAX, 300},
-        {"many steps", "/api/v1/transaction/saga", "branch", "x", ASSENT_BRANCHES_MAX, 300},
+        {"escapes", BEGIN, "branch", "\\u0041", 4, (MIB - 4096) / SMALLER},
+        {"beyond ASCII", BEGIN, "branch", "\xe4\xb8\xad", 4, (MIB - 4096) / SMALLER},
+        {"many branches", BEGIN, "branch", "x", ASSENT_BRANCHES_MAX / SMALLER, 300},
+        {"many steps", "/api/v1/transaction/saga", "branch", "x", ASSENT_BRANCHES_MAX / SMALLER, 300},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         bool saga = rows[i].path != (const char *)BEGIN;
@@ -175,9 +180,9 @@ static void messages_of_full_size_do_not_stop_the_loop(void **state)
         size_t size;
     } rows[] = {
         {"texts", "x", 3, MIB - 4096},
-        {"escapes", "\\n", 3, MIB - 4096},
-        {"beyond ASCII", "\xe4\xb8\xad", 3, MIB - 4096},
-        {"many steps", "x", 5000, 300},
+        {"escapes", "\\n", 3, (MIB - 4096) / SMALLER},
+        {"beyond ASCII", "\xe4\xb8\xad", 3, (MIB - 4096) / SMALLER},
+        {"many steps", "x", 5000 / SMALLER, 300},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         char head[128], path[96], *payload = body_of("\"", rows[i].piece, rows[i].size, "\""), *body;
@@ -297,7 +302,7 @@ static void stopping_answers_large_requests(void **state)
 {
     (void)state;
     enum { N = 4 };
-    char *body = body_of("{\"branches\":[", "{},", BODY, "{}]}"),
+    char *body = body_of("{\"branches\":[", "{},", BODY / SMALLER, "{}]}"),
          *text = http_text("POST", BEGIN, NULL, body);
     struct client client[N];
     for (int i = 0; i < N; i++) {
