@@ -3,16 +3,18 @@
 # clang-tidy, cppcheck.
 # The configuration is .clang-format, .clang-tidy, client/python/pyproject.toml and the other files of this folder.
 #
-# usage: run.sh [--new] BUILD_DIR [JOBS [quick]]
+# usage: run.sh [--new] BUILD_DIR [JOBS [quick | tidy]]
 #   --new       only files added after the commit LINT_BASE, without cppcheck; this is what CI runs
 #   BUILD_DIR   a configured build, whose compiler options clang-tidy uses; it is configured if it is missing
 #   quick       without clang-tidy and cppcheck, which take minutes
+#   tidy        only those two.  It builds nothing, so it can run beside a build; the target `generated` must be built
 set -euo pipefail
 base=${LINT_BASE:-51ad4fd}
 new=
 [ "${1:-}" != --new ] || { new=yes; shift; }
-[ $# -gt 0 ] || { sed -n '6,9s/^# //p' "$0" >&2; exit 2; }
-build=$(realpath -m "$1") jobs=${2:-$(nproc)} quick=${3:-}
+[ $# -gt 0 ] || { sed -n '6,10s/^# //p' "$0" >&2; exit 2; }
+build=$(realpath -m "$1") jobs=${2:-$(nproc)} part=${3:-}
+case $part in '' | quick | tidy) ;; *) echo "lint: '$part' is neither quick nor tidy" >&2; exit 2 ;; esac
 cd "$(dirname "$0")/../.."
 say() { printf 'lint: %s\n' "$*"; }
 failed=
@@ -37,17 +39,17 @@ scripts() {
 check() {
     local name=$1 list=$2
     shift 2
-    [ -n "$list" ] || return 0
+    [ -n "$list" ] && [ "$part" != tidy ] || return 0
     say "$name"
     xargs -d '\n' "$@" <<<"$list" || failed="$failed, $name"
 }
 
 # clang-tidy starts first, because the other checks use one core and wait for downloads.
 tidy=
-if [ -z "$quick" ] && [ -n "$(matching '\.[ch]$')" ]; then
+if [ "$part" != quick ] && [ -n "$(matching '\.[ch]$')" ]; then
     [ -e "$build/compile_commands.json" ] ||
         cmake --preset "$([ -n "$new" ] && echo dev || echo clang)" -B "$build" -DCMAKE_MESSAGE_LOG_LEVEL=NOTICE >/dev/null
-    cmake --build "$build" --target generated >/dev/null
+    [ "$part" = tidy ] || cmake --build "$build" --target generated >/dev/null
     exec 3< <(exec tests/lint/tidy.py "$build" "$jobs" <<<"$(matching '\.[ch]$')" 2>&1)
     tidy=$!
     trap 'kill "$tidy" 2>/dev/null' EXIT
@@ -68,7 +70,7 @@ check checkstyle "$(matching '\.java$' | grep -E '^(client|tests)/java/' || true
 check flake8 "$(matching '\.py$')" flake8 --config tests/lint/python.ini
 
 # The Python library has its own checks, with the versions and the drivers' types of its tests.
-if [ -n "$(matching '^client/python/')" ]; then
+if [ "$part" != tidy ] && [ -n "$(matching '^client/python/')" ]; then
     tests/python/environment.sh "$build"
     tools=$build/python/venv/bin
     check ruff client/python "$tools/ruff" check --quiet --no-cache
@@ -87,7 +89,7 @@ else
 fi
 # The console's modules import each other, so tsc reads all of them.
 check tsc "$([ -z "$(matching '^node/console/web/.*\.js$')" ] || echo tests/lint/console.json)" tsc -p
-if [ -n "$(matching '^client/example/typescript/')" ]; then
+if [ "$part" != tidy ] && [ -n "$(matching '^client/example/typescript/')" ]; then
     tests/client/install_example.sh "$build"
     check 'tsc and eslint, the example' "$build/example-typescript" npm run --silent lint --prefix
 fi

@@ -14,6 +14,7 @@ import re
 import shlex
 import subprocess
 import sys
+import tempfile
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -32,7 +33,7 @@ def seen_text(entry: dict[str, str]) -> bytes:
     done = subprocess.run([*words, '-C'], cwd=entry['directory'], stdout=subprocess.PIPE,
                           stderr=subprocess.DEVNULL, check=False)
     # A file that does not compile has no hash: clang-tidy says what is wrong with it.
-    return shlex.join(words).encode() + done.stdout if done.returncode == 0 else os.urandom(16)
+    return done.stdout if done.returncode == 0 else os.urandom(16)
 
 
 def find_includer(name: str, compiled: set[str], named: set[str]) -> str | None:
@@ -68,14 +69,18 @@ def main() -> int:
             print(f'lint: {name} is not compiled in this build, so clang-tidy cannot read it', file=sys.stderr)
 
     def check(name: str) -> bool:
-        text = b''.join(seen_text(entry) for entry in entries[name])
+        # clang-tidy reads a file once for each compilation, and many are compiled into several programs with the same text.
+        distinct = {seen_text(entry): entry for entry in entries[name]}
+        text = b''.join(entry['command'].encode() + seen for seen, entry in distinct.items())
         read = {os.path.relpath(os.fsdecode(path)) for path in set(re.findall(rb'^# \d+ "(/.*)"', text, re.MULTILINE))}
         shown = json.dumps([{'name': path} for path in sorted(read & named) or [name]])
         mark = clean / hashlib.sha256(rules + shown.encode() + text).hexdigest()
         if mark.exists():
             return True
-        done = subprocess.run(['clang-tidy', '-p', str(build), *OPTIONS, f'--line-filter={shown}', name],
-                              stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=ENVIRONMENT, check=False)
+        with tempfile.TemporaryDirectory() as database:
+            Path(database, 'compile_commands.json').write_text(json.dumps(list(distinct.values())))
+            done = subprocess.run(['clang-tidy', '-p', database, *OPTIONS, f'--line-filter={shown}', name],
+                                  stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=ENVIRONMENT, check=False)
         if done.returncode == 0 and not done.stdout.strip():
             mark.touch()
             return True
