@@ -7,10 +7,9 @@
 #include <string.h>
 #include <time.h>
 
-#define LIN_MS_DEFAULT     60000
-#define LIN_BYTES_DEFAULT  (1ull << 30)
-#define LIN_MINIMISE_MAX   400 /* operations; each is tried alone, so the effort is quadratic */
-#define LIN_CANDIDATES_MAX 3   /* operations a finding names */
+#define LIN_MS_DEFAULT    60000
+#define LIN_BYTES_DEFAULT (1ull << 30)
+#define LIN_MINIMISE_MAX  400 /* operations; each is tried alone, so the effort is quadratic */
 
 static uint64_t now_ns(void)
 {

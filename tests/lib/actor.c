@@ -283,19 +283,6 @@ void actor_release(void)
     pthread_mutex_unlock(&a.lock);
 }
 
-bool actor_wait_calls(const char *call, uint32_t n, long patience_ms)
-{
-    struct timespec until = time_in(patience_ms);
-    int rv = 0;
-    pthread_mutex_lock(&a.lock);
-    const struct actor_call *c;
-    while (((c = find(call, false)) == NULL || c->received < n) && rv == 0)
-        rv = pthread_cond_timedwait(&a.changed, &a.lock, &until);
-    bool came = c != NULL && c->received >= n;
-    pthread_mutex_unlock(&a.lock);
-    return came;
-}
-
 void actor_effects(char *out, size_t size)
 {
     size_t used = 0;

@@ -55,8 +55,6 @@ bool actor_wait_held(long patience_ms);
  * closed, and repeat the call at once. */
 void actor_abandon_held(void);
 void actor_release(void);
-/* Wait until so many calls of the scene came; false after `patience_ms`. */
-bool actor_wait_calls(const char *call, uint32_t n, long patience_ms);
 
 /* The effects of the scene in order: "01 action, 02 action". */
 void actor_effects(char *out, size_t size);
