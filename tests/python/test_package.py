@@ -67,3 +67,12 @@ def test_the_fastapi_example(assent_node, postgresql):
 def test_the_tutorials_participant_has_under_15_lines():
     page = (SOURCES / "docs/tutorial/python.md").read_text(encoding="utf-8")
     assert len(re.search(r"(?s)cat > bank\.py <<'EOF'\n(.*?)\nEOF", page)[1].splitlines()) < 15
+
+
+@pytest.mark.parametrize("removal, module", [
+    ("import sqlalchemy.orm; del sqlalchemy.orm.SessionTransaction._prepare_impl", "assent.sqlalchemy"),
+    ("import django.db.backends.utils as u; del u.CursorWrapper._execute", "assent.django"),
+    ("import httpx; del httpx.Client._send_single_request", "assent.httpx")])
+def test_a_framework_without_an_expected_member_is_refused_on_import(removal, module):
+    ended = subprocess.run([sys.executable, "-c", f"{removal}; import {module}"], capture_output=True, text=True)
+    assert "ImportError: assent does not support" in ended.stderr

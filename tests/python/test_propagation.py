@@ -2,6 +2,7 @@
 import asyncio
 import concurrent.futures
 import contextlib
+import functools
 import queue
 import secrets
 import threading
@@ -54,16 +55,25 @@ class Envelope(django.utils.deprecation.MiddlewareMixin):
         return django.http.HttpResponse() if isinstance(error, FileExistsError) else None
 
 
+class Outer(django.utils.deprecation.MiddlewareMixin):
+    def process_request(self, request):
+        django.conf.settings.SERVICE.before()
+
+
 class Service:
     """POST /credit adds to an account and then calls `then`, which a test may replace."""
 
     def __init__(self, kind, client, server, other):
         self.kind, self.client, self.server, self.other, self.engine, self.calls = kind, client, server, other, None, 0
-        self.then = lambda handle: None
+        self.then, self.before = lambda handle: None, int
 
     def run_hook(self, handle):
         self.calls += 1
         return self.then(handle)
+
+    async def surround(self, app, *arguments):
+        self.before()
+        await app(*arguments)
 
     @contextlib.contextmanager
     def serve_fastapi(self, driver):
@@ -104,6 +114,12 @@ class Service:
         app.exception_handler(FileExistsError)(lambda *_: fastapi.Response())
         app.exception_handler(418)(lambda *_: fastapi.Response())
         app.post("/in-loop")(credit_in_loop)
+
+        async def call_async():
+            return await resolve(self.run_hook(None))
+
+        app.api_route("/hook", methods=["GET", "POST"])(call_async if stacks.is_async(driver) else lambda: self.run_hook(None))
+        app.add_middleware(lambda inner: functools.partial(self.surround, inner))
         with serve_asgi(app) as url:
             yield url
 
@@ -121,9 +137,11 @@ class Service:
                 settings = {"ENGINE": f"django.db.backends.{backend}", "HOST": "127.0.0.1", "PORT": server.port,
                             "USER": server.user, "NAME": server.database, "ATOMIC_REQUESTS": alias == "joined"}
                 patch.setitem(connections.settings, alias, connections.configure_settings({"default": settings})["default"])
-            routes = (django.urls.re_path("^(?:required/)?credit$", credit),)
+            routes = (django.urls.re_path("^(?:required/)?credit$", credit),
+                      django.urls.path("hook", lambda _: self.run_hook("joined") or django.http.HttpResponse()))
             for name, value in {"ROOT_URLCONF": routes, "ASSENT_CLIENT": self.client,
-                                "MIDDLEWARE": ["assent.django.JoinMiddleware", f"{__name__}.Envelope"],
+                                "MIDDLEWARE": [f"{__name__}.Outer", "assent.django.JoinMiddleware", f"{__name__}.Envelope"],
+                                "SERVICE": self,
                                 "ASSENT_PROPAGATION_KEY": KEY,
                                 "ASSENT_REQUIRED": REQUIRED,
                                 "ASSENT_DATABASES": {self.server.name: "joined"}}.items():
@@ -132,8 +150,10 @@ class Service:
                   serve_wsgi(wsgiref.simple_server.make_server, django.core.wsgi.get_wsgi_application(), "")) as url:
                 yield url
 
-    def respond(self, status):
-        return fastapi.Response(status_code=status) if self.engine else django.http.HttpResponse(status=status)
+    def respond(self, status, **headers):
+        if self.engine:
+            return fastapi.Response(status_code=status, headers=headers)
+        return django.http.HttpResponse(status=status, headers=headers)
 
 
 @pytest.fixture(scope="module")
@@ -222,7 +242,7 @@ def test_the_work_commits_and_rolls_back_with_the_caller(caller, caplog):
 
 @for_services("fastapi-psycopg", "fastapi-asyncpg", "django-wsgi")
 def test_a_failure_that_the_caller_ignores_rolls_both_back(caller, service):
-    for status in 404, 303:
+    for status in 404, 401, 307:
         service.then = lambda _: service.respond(status)
         caller.check_refusal(f"/credit has responded with {status}")
     service.then = lambda _: 1 / 0
@@ -373,13 +393,14 @@ def test_other_hosts_get_no_header(client, caplog):
 
     others = ["http://bank/api2", "http://bank:81/api/", "https://bank/api/", "http://bank.third/api/", "http://third/api"]
     with create_http("http://bank/api", transport=httpx.MockTransport(respond), follow_redirects=True) as http:
-        with pytest.raises(assent.Error, match="responded with 307"), client.transaction():
+        with pytest.raises(assent.Error, match="redirected to third"), client.transaction():
             for url in others:
                 http.get(url, headers={HEADER: "copied from an incoming request"})
             warn_once.cache_clear()
             assert "not listed" not in caplog.text and http.post(others[0]) and "not listed" in caplog.text
             http.get("http://BANK:80/api/pay")
-    assert seen == dict.fromkeys(others, False) | {"http://bank/api/pay": True}
+            http.post("http://bank/api/pay")
+    assert seen == dict.fromkeys([*others, "http://third/"], False) | {"http://bank/api/pay": True}
 
 
 @for_services("fastapi-psycopg")
@@ -403,7 +424,7 @@ def test_what_sqlalchemy_would_commit_by_itself_is_refused(caller, service):
 
     for service.then, message in [
             (lambda _: run_statement(elsewhere, "insert into account values ('outside', 0)"), "would commit outside"),
-            (lambda _: run_statement(service.engine, WRITING_QUERY), "would commit outside"),
+            (lambda session: (session.flush(), run_statement(service.engine, WRITING_QUERY)), "would commit outside"),
             (use_raw_connection, "would commit outside"), (use_second_session, "two sessions"),
             (lambda session: sqlalchemy.event.listen(session, "after_commit", print), "after_commit")]:
         caller.check_refusal(message)
@@ -646,10 +667,6 @@ def test_a_session_of_requests(caller, service):
         with caller.debit():
             caller.credit(http=http, path=f"{service.url}/required/credit")
         assert caller.read_balances() == (75, 125)
-        service.then = lambda _: django.http.HttpResponseRedirect("/credit")
-        with pytest.raises(assent.Error, match="responded with 302"), caller.debit():
-            caller.credit(http=http, path=f"{service.url}/credit")
-    assert (caller.read_balances(), service.calls) == ((75, 125), 2)
 
 
 @for_services(*KINDS)

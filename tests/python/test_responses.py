@@ -250,6 +250,25 @@ def test_an_error_after_a_committed_block_stops_only_a_strict_guard(participant,
         assert found == ((500, 125) if is_strict else (200, balance))
 
 
+@pytest.mark.parametrize("kind", ["django-alias-psycopg", "fastapi-session-psycopg"])
+def test_a_second_block_of_one_request_is_reported(participant, caplog):
+    async def plan(participant, handle, open_block):
+        for context in contextlib.nullcontext, second:
+            with context():
+                async with open_block() as call:
+                    if call.first:
+                        await participant.add(handle, 10)
+        return 200, {}
+
+    for is_strict, second, report, statuses in [
+            (False, contextlib.nullcontext, "logged", [200, 200]), (True, contextlib.nullcontext, "logged", [500, 500]),
+            (True, assent.outside, "", [200, 200])]:
+        participant.guard = type(participant.guard)(key=None, strict=is_strict)
+        participant.begin()
+        with stacks.expect_report(report, "enters the guard a second time", caplog):
+            assert ([participant.call(plan) for _ in range(2)], participant.read_stored()) == (statuses, 110)
+
+
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "flask-session-pymysql"])
 @pytest.mark.parametrize("is_strict", [False, True])
 def test_a_view_without_the_decorator(participant, is_strict, monkeypatch):

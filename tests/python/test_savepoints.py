@@ -14,6 +14,7 @@ import pytest
 import sqlalchemy
 import stacks
 from django.db import connections, transaction
+from psycopg2.extensions import cursor as PlainCursor
 from psycopg2.extras import RealDictCursor
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
@@ -24,6 +25,7 @@ from test_stacks import admin, mysql_resource  # noqa: F401
 
 import assent
 import assent.sqlalchemy
+from assent import _scope
 from assent._blocking import run
 
 STACKS = [stack for stack in stacks.list_stacks() if stack.server != "sqlite"]
@@ -205,10 +207,21 @@ def test_psycopgs_savepoint_around_a_stream_or_another_database(run_test, mariad
 
 @pytest.mark.parametrize("stack", [Stack(stacks.Driver, "psycopg2", "postgresql")], ids=str)
 def test_psycopg2s_other_cursors(run_test, mariadb, caplog):
+    class OwnCursor(PlainCursor):
+        pass
+
     async def test(layer, caller):
         mariadb.run("insert into account values (%s, 0)", [caller.account])
         with contextlib.closing(mariadb.connect()) as other:
+            for factory, report in (OwnCursor, ""), (None, "logged"):
+                _scope.call_stacks.clear()
+                with layer.handle.cursor(cursor_factory=factory), expect_report(report, "hides the statements", caplog):
+                    with caller.client.transaction(strict=True) as tx:
+                        tx.join("postgresql", layer.handle)
+                        tx.join("mariadb", other)
+                        layer.handle.cursor().execute("select 1")
             for cursor, work in [
+                    (layer.handle.cursor(cursor_factory=OwnCursor), lambda: other.cursor().execute(caller.update)),
                     (layer.handle.cursor(cursor_factory=RealDictCursor), lambda: other.cursor().execute(caller.update)),
                     (layer.handle.cursor(), lambda: caller.http.post("/step")),
                     (layer.handle.cursor(), lambda: tx.register("", ""))]:
@@ -228,7 +241,8 @@ def test_a_procedures_savepoint_is_found_by_a_marker_that_is_pruned(run_test, ma
 
     async def test(layer, caller):
         mariadb.run("create or replace procedure undo_item() rollback to savepoint item")
-        for end, report in ("call undo_item()", "refused"), ("release savepoint item", ""):
+        mariadb.run("create or replace procedure keep_item() release savepoint item")
+        for end, report in ("call undo_item()", "refused"), ("call keep_item()", ""):
             with expect_report(report, LOST, caplog), caller.client.transaction() as tx:
                 tx.join("mariadb", layer.handle)
                 await layer.execute("savepoint item")
@@ -239,6 +253,37 @@ def test_a_procedures_savepoint_is_found_by_a_marker_that_is_pruned(run_test, ma
             mariadb.run(f"update assent_branch set create_time = {age}, update_time = {age} where xid like '%!{tx.xid}%'")
             caller.client.request("POST", "resource/mariadb/prune", {})
             assert bool(mariadb.run(f"select 1 {markers} and xid like '%!{tx.xid}%'")) == is_kept
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("stack", [Stack(stacks.Driver, "pymysql", "mariadb"), Stack(stacks.Django, "mysqlclient", "mysql"),
+                                   Stack(stacks.Session, "aiomysql", "mariadb")], ids=str)
+def test_a_procedures_savepoint_around_a_write_in_another_database(run_test, stack, postgresql, caplog):
+    """`A` is the stack, and `B` a connection to PostgreSQL."""
+    rows = [("A call begin_item(); B credit; A call undo_item()", "refused"),
+            ("A savepoint item; B update; A call undo_item(); A call begin_item()", "refused"),
+            ("A call begin_item(); B update; A rollback to item", "refused"),
+            ("A call begin_item(); B update; A call begin_item(); B select 1; A call undo_item()", ""),
+            ("A call begin_item(); B savepoint b; B update; B rollback to b; A call undo_item(); B update", ""),
+            ("B savepoint b; A call begin_item(); A update; A call undo_item(); B rollback to b; B update", "")]
+
+    async def test(layer, caller):
+        caller.server.run("drop procedure if exists begin_item")
+        caller.server.run("drop procedure if exists undo_item")
+        caller.server.run("create procedure begin_item() savepoint item")
+        caller.server.run("create procedure undo_item() rollback to savepoint item")
+        postgresql.run("insert into account values (%s, 0)", [caller.account])
+        postgresql.run(ROUTINES["postgresql"][0])
+        with postgresql.connect() as other:
+            for script, report in rows:
+                async with caller.expect(report, "covers one database", caplog, 0):
+                    async with enter(caller.client.transaction(strict=True)) as tx:
+                        await resolve(tx.join(stack.server, layer.handle))
+                        await resolve(tx.join("postgresql", other))
+                        for line in script.split("; "):
+                            await resolve((layer if line[0] == "A" else other).execute(vars(caller).get(line[2:], line[2:])))
+        assert postgresql.balance(caller.account) == 3
 
     run_test(test)
 

@@ -37,6 +37,7 @@ import assent
 import assent.django
 import assent.fastapi
 import assent.testing
+from assent import _database, _transaction
 from assent._blocking import run
 
 KINDS = ["fastapi-psycopg-postgresql", "fastapi-asyncpg-postgresql", "fastapi-pymysql-mariadb", "fastapi-aiomysql-mariadb",
@@ -685,3 +686,91 @@ def test_the_helper_needs_no_cluster(shop):
     shop.inside["undo"] = lambda handle: shop.add(handle, 1)
     with pytest.raises(AssertionError, match="after the compensation, the state is 132 instead of 131"):
         check()
+
+
+@for_kinds(MAIN)
+def test_a_step_that_leaves_no_write(shop, client, caplog):
+    async def undo_all(handle):
+        with contextlib.suppress(KeyError):
+            async with enter(transaction.atomic("steps") if shop.is_django else handle.begin_nested()):
+                await shop.add(handle, 1)
+                await resolve(handle and handle.flush())
+                raise KeyError
+
+    for step, amount, report in (shop.saga, 0, "logged"), (shop.saga, 1, ""), (shop.pay, 0, ""):
+        with stacks.expect_report(report, "has returned without a write", caplog), client.transaction():
+            shop.send((step, amount))
+    shop.inside["saga"] = undo_all if shop.is_async else lambda handle: finish(undo_all(handle))
+    with pytest.raises(assent.Error, match="all its writes were rolled back"), client.transaction() as tx:
+        shop.send((shop.saga, 0))
+    shop.check(tx, "ROLLED_BACK", 101)
+    with client.transaction() as tx:
+        shop.send((shop.saga, 1))
+    shop.check(tx, "COMMITTED", 102)
+
+
+@for_kinds(["fastapi-asyncpg-postgresql", "fastapi-aiomysql-mariadb"])
+def test_the_confirms_of_a_transaction_take_turns(shop, client):
+    async def count_running(_):
+        running.append(None)
+        await asyncio.sleep(0.2)
+        counts.append(len(running))
+        running.pop()
+
+    running, counts, accounts = [], [], []
+    for _ in range(3):
+        shop.reset()
+        accounts.append(shop.account)
+    shop.inside["confirm"] = count_running
+    with client.transaction(wait=90):
+        shop.send(*[(shop.tcc, 1, account) for account in accounts])
+    assert counts == [1, 1, 1]
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+def test_a_view_that_holds_the_row_of_its_confirm_leaves_it_to_the_cluster(shop, monkeypatch):
+    async def order():
+        with transaction.atomic("steps"), shop.client.transaction() as tx:
+            blocks.append(tx)
+            shop.tcc(10, account=shop.account)
+            DjangoAccount.objects.using("steps").select_for_update().get(id=shop.account)
+
+    monkeypatch.setattr(_transaction, "CALLBACK_SECONDS", 0)
+    monkeypatch.setattr(_database, "GRACE_SECONDS", 0.5)
+    blocks = []
+    assert shop.send(order).status_code == 200
+    shop.check(blocks[0], "COMMITTED", 111)
+
+
+@for_kinds(["fastapi-psycopg-postgresql"])
+def test_a_compensation_that_calls_a_listed_service_is_logged(shop, client, caplog):
+    def send(_):
+        with context():
+            http.post("/")
+
+    with create_http("http://other", transport=httpx.MockTransport(lambda _: httpx.Response(200))) as http:
+        shop.inside["undo"] = send
+        for context, report in (contextlib.nullcontext, "logged"), (assent.outside, ""):
+            with stacks.expect_report(report, "are undone already", caplog):
+                with pytest.raises(KeyError), client.transaction() as tx:
+                    shop.send((shop.saga, 1))
+                    raise KeyError
+                shop.check(tx, "ROLLED_BACK", 100)
+
+
+def test_requests_leave_a_connection_of_the_pool_to_their_steps(client, resources):
+    def touch(session):
+        session.execute(sqlalchemy.text("select 1"))
+
+    def order(_):
+        with client.transaction(wait=90):
+            http.post("/")
+
+    engine, app = sqlalchemy.create_engine(resources[0].url, pool_size=2, max_overflow=0, pool_timeout=60), fastapi.FastAPI()
+    with serve_asgi(app) as url, create_http(url) as http, concurrent.futures.ThreadPoolExecutor(4) as pool:
+        steps = assent.Steps(engine, url=url, key=KEY)
+        step = steps.saga_step(compensate=touch)(touch)
+        app.post("/")(lambda: (time.sleep(0.1), step()))
+        app.add_middleware(assent.fastapi.JoinMiddleware, engines={"postgresql": engine}, steps=steps, client=client)
+        list(pool.map(order, range(4)))
+    engine.dispose()

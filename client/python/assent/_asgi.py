@@ -20,8 +20,9 @@ from ._handler import FinalResponse
 from ._joined import JoinedRequest, Stack, record_exception
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, Key, RequiredPaths, read_keys
 from ._scope import Scope as RequestScope
-from ._scope import current, enter_scope
+from ._scope import Surroundings, current, enter_scope, install_hooks
 from ._steps import BODY_BYTES_MAX, PATH, Steps
+from ._unseen_writes import Policy, check_policy
 
 CALLBACK_THREADS = 40
 EXCEPTION_HANDLERS = "starlette.exception_handlers"
@@ -67,7 +68,8 @@ async def serve_alone(app: ASGIApp, scope: Scope, receive: Receive, send: Send) 
         while delayed and not is_delayed:
             await send(delayed.pop(0))
 
-    with enter_scope(request_scope := RequestScope()):
+    request_scope = Surroundings() if TRANSACTION_HEADER in Headers(scope=scope) else RequestScope()
+    with enter_scope(request_scope), contextlib.closing(request_scope):
         await app(scope, receive, send_after_blocks)
     for message in delayed:
         await send(message)
@@ -89,6 +91,7 @@ class JoinMiddleware:
         key: Key | None = None,
         required: Sequence[str] | None = None,
         strict: bool = False,
+        unseen_writes: Policy = "warn",
     ) -> None:
         """engines  maps the names of registered databases to SQLAlchemy engines, whose sessions then take part
         steps    the declared steps of this service, whose callbacks it then serves
@@ -96,7 +99,9 @@ class JoinMiddleware:
         key      the secret that the services share; by default ASSENT_PROPAGATION_KEY
         required the paths that refuse a request without a transaction, such as "/credit" or "/stock/**"
         strict   refuse a write by a thread that a joined request has started without its context
+        unseen_writes  "warn", "refuse" or "allow" the use of a table that another request has changed
         """
+        self._unseen_writes = check_policy(unseen_writes)
         self._is_strict = strict
         self._required = RequiredPaths(required)
         self._app = app
@@ -112,6 +117,12 @@ class JoinMiddleware:
             self._failure = error  # a server would take an exception here for the lack of a lifespan, and start
         self._engines = engines = dict(engines or {})
         self._limiter: anyio.CapacityLimiter | None = None
+        self._admission: contextlib.AbstractAsyncContextManager[object] = contextlib.nullcontext()
+        if steps is not None and engines:  # a request keeps one connection, and its step may need one of the same pool
+            from ._sqlalchemy_internals import count_connections
+
+            if sizes := [size for engine in engines.values() if (size := count_connections(engine.pool))]:
+                self._admission = anyio.Semaphore(max(1, min(sizes) - 1))
         kinds = {engine.dialect.is_async for engine in engines.values()}
         self._client = client or (Client() if False in kinds else AsyncClient())
         self._is_async = isinstance(self._client, AsyncClient)
@@ -142,8 +153,9 @@ class JoinMiddleware:
             if self._steps is not None and (found := PATH.search(scope["path"])):
                 await self._serve_callback(scope, receive, send, self._steps, found[1])
             elif TRANSACTION_HEADER in headers:
-                with contextlib.ExitStack() as stack:
-                    await self._serve_joined(scope, receive, send_and_record, stack)
+                async with self._admission:
+                    with contextlib.ExitStack() as stack:
+                        await self._serve_joined(scope, receive, send_and_record, stack)
             elif self._required.match(scope["path"], scope.get("root_path", "")):
                 refusal = RequiredPaths.REFUSAL
                 await PlainTextResponse(refusal, 400, {REFUSAL_HEADER: refusal})(scope, receive, send)
@@ -171,7 +183,7 @@ class JoinMiddleware:
 
     async def _serve_joined(self, scope: Scope, receive: Receive, send: Send, stack: contextlib.ExitStack) -> None:
         """`stack` ends after the response."""
-        joined = JoinedRequest(self._client, self._keys, read_request(scope, b""), self._is_strict)
+        joined = JoinedRequest(self._client, self._keys, read_request(scope, b""), self._unseen_writes, self._is_strict)
         messages: list[Message] = []
 
         async def keep(message: Message) -> None:
@@ -196,9 +208,9 @@ class JoinMiddleware:
                 if joined.headers and isinstance(error, Exception):  # the framework's response would not have them
                     await PlainTextResponse("Internal Server Error", 500)(scope, receive, respond)
                 raise
-            await self._run(
-                joined.finish(next((message["status"] for message in messages if "status" in message), 500))
-            )
+            start: Message = next((message for message in messages if "status" in message), {"status": 500})
+            location = Headers(raw=list(start.get("headers", ()))).get("location", "")
+            await self._run(joined.finish(start["status"], location))
         except Refused as refusal:
             if not joined.headers:  # the handler's own
                 raise
@@ -219,4 +231,5 @@ class JoinMiddleware:
         if self._engines:
             from ._joined_sessions import join_engines
 
+            install_hooks("._joined_connections")
             await join_engines(tx, self._engines, before, after)

@@ -11,7 +11,7 @@ import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Any, Literal, NamedTuple, Self
 
-from ._blocking import BlockingContext, make_blocking, make_blocking_context, shield
+from ._blocking import BlockingContext, SingleUse, make_blocking, make_blocking_context, shield
 from ._call import Call
 from ._database import GUARD_TABLE, check_table_name
 from ._errors import Error, OutcomeUnknown
@@ -215,7 +215,7 @@ class AsyncClient(BaseClient):
     ) -> contextlib.AbstractAsyncContextManager[AsyncTransaction]:
         """See `Client.transaction()`."""
         table = check_table_name(guard_table)
-        return run_global(AsyncTransaction, self._transport, wait, table, {"mode": mode, **fields})
+        return SingleUse(run_global(AsyncTransaction, self._transport, wait, table, {"mode": mode, **fields}))
 
     async def state(self, xid: str, *, wait: float = 0) -> State:
         """Get the state of a transaction, after waiting up to `wait` seconds for its end."""
@@ -265,7 +265,9 @@ class Client(BaseClient):
         `wait` limits the wait for work that the leader does after the decision.  Keywords are fields of the begin.
         """
         table = check_table_name(guard_table)
-        return BlockingContext(run_global(Transaction, self._transport, wait, table, {"mode": mode, **fields}))
+        return BlockingContext(
+            SingleUse(run_global(Transaction, self._transport, wait, table, {"mode": mode, **fields}))
+        )
 
     close = make_blocking(AsyncClient.close)
     cluster_identity = make_blocking(AsyncClient.cluster_identity)

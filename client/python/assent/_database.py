@@ -22,6 +22,7 @@ from ._blocking import is_blocking, resolve, run, shield, sleep
 from ._deadlines import alarms
 from ._errors import Error
 from ._psycopg_hooks import Precede, continued, derive_cursor, install_psycopg2_hooks, install_psycopg_hooks, observers
+from ._sql_text import strip_values
 
 Row = tuple[Any, ...]
 
@@ -36,16 +37,12 @@ ER_XAER_RMFAIL = 1399
 ER_PROCACCESS_DENIED_ERROR = 1370
 INVALID_SCHEMA_NAME = "3F000"
 NOT_ENROLLED = "AT mode is not installed in this database: enrol its tables first (assentctl at enrol)"
-# The server counts an AT branch's changes itself, and reads its statements only to excuse those of allowed tables.
-# Without their values and comments they are few and short.  The group has what must stay.
-VALUE = re.compile(
-    r"""(`[^`]*`|"[\w$]+")|'(?:[^'\\]|\\.?)*+'?|"(?:[^"\\]|\\.?)*+"?|\b\d+\b|/\*(?!M?!).*?(?:\*/|$)|(?:--\s|#)[^\n]*""",
-    re.DOTALL,
-)
-EMPTY_ROWS = re.compile(r"[\s,().-]{32,}")
 ENDED = "the local transaction failed or ended inside the block: a caught SQL error, commit, rollback or close"
 NO_COMMIT = "assent commits this transaction at the end of its block"
-NO_ROLLBACK = "an attempt to end the transaction was refused inside the block, so it cannot commit: raise an exception"
+NO_ROLLBACK = (
+    "an attempt to end the transaction was refused inside the block, or a deadlock has ended it, so it cannot commit: "
+    "raise an exception, and repeat the entire transaction"
+)
 # Their exceptions report the end of a statement.  Any other may have left it half sent, or its response unread.
 REPORTING_PACKAGES = {
     "assent",
@@ -132,6 +129,14 @@ class Database:
 
     def _get_remaining_ms(self) -> int | None:
         return None if self.deadline is None else max(1, int(1000 * (self.deadline - time.monotonic())))
+
+    def get_name(self) -> object:
+        """Of the database, if the driver knows it.  Nothing is sent."""
+        holders = getattr(self.connection, "info", None), getattr(self.connection, "_params", None), self.connection
+        names = (
+            getattr(holder, name, None) for holder, name in zip(holders, ("dbname", "database", "db"), strict=True)
+        )
+        return name.decode() if isinstance(name := next(filter(None, names), ""), bytes) else name
 
     def watch_deadline(self) -> None:
         """Call it after `begin()`, unless `mark()` follows."""
@@ -273,6 +278,10 @@ class Database:
             if self.is_closed():
                 raise
             raise Error("CONFLICT", ENDED) from error
+
+    async def has_irreversible_writes(self) -> bool:
+        """Whether the branch has changed a table without transactions."""
+        return False
 
     async def prepare(self) -> None:
         async with DiscardOnInterruption(self):
@@ -472,13 +481,13 @@ class Psycopg2(Psycopg):
             return cursor.fetchall() if cursor.description else []
 
     def _hook_cursors(self) -> bool:
-        install_psycopg2_hooks()
         if not self._cursor_factories and isinstance(factory := self.connection.cursor_factory, type | None):
             self._cursor_factories, self.connection.cursor_factory = (factory,), derive_cursor(factory)
+        install_psycopg2_hooks()
         return bool(self._cursor_factories)
 
     def needs_marker_now(self) -> bool:
-        """A cursor may be older than the block, or have a class of its own."""
+        """A cursor may be older than the block, and then hides its statements."""
         return self.connection.info.transaction_status in (2, 3)  # libpq's PQTRANS_INTRANS, PQTRANS_INERROR
 
     def is_autocommitting(self) -> bool:
@@ -616,7 +625,7 @@ class MySql(Database):
     RESTORE_WAIT = "set innodb_lock_wait_timeout = @assent_row_wait, lock_wait_timeout = @assent_table_wait"
     _wait_seconds = 0  # the limit that the session has got
     _xid = ""
-    _statements: set[str] | None = None  # of an AT branch
+    _statements: set[str] | None = None  # of an AT branch; the server reads them only to excuse allowed tables
     _precede: Precede | None = None
     _is_checked = False  # no statement has followed check_at()
 
@@ -697,7 +706,7 @@ class MySql(Database):
             await self._precede(text, True)
         if self._statements is not None:
             self._is_checked = False
-            self._statements.add(EMPTY_ROWS.sub(" ", VALUE.sub(lambda found: found[1] or " ", text)))
+            self._statements.add(strip_values(text))
         if 0 < (seconds := self._get_remaining_seconds()) < self._wait_seconds - 1:
             self._wait_seconds = seconds  # the server's limit starts anew with each wait
             await resolve(query(f"set {self.LIMIT_WAIT.format(seconds)}"))
@@ -728,8 +737,16 @@ class MySql(Database):
                 await self.execute(f"xa end {self._xid}")
             await self.execute(f"xa commit {self._xid} one phase" if verb == "commit" else f"xa rollback {self._xid}")
         if verb == "rollback":
-            warning = await self.execute("show warnings")
-            self.has_kept_writes |= warning is not None and warning[1] == ER_WARNING_NOT_COMPLETE_ROLLBACK
+            self.has_kept_writes |= await self._is_rollback_incomplete()
+
+    async def _is_rollback_incomplete(self) -> bool:
+        warning = await self.execute("show warnings")
+        return warning is not None and warning[1] == ER_WARNING_NOT_COMPLETE_ROLLBACK
+
+    async def has_irreversible_writes(self) -> bool:
+        await self.execute("savepoint assent_check")  # the warning covers the entire transaction
+        await self.execute("rollback to savepoint assent_check")
+        return await self._is_rollback_incomplete()
 
     async def enter_at(self, prepared_id: str) -> None:
         try:

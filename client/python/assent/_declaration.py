@@ -68,6 +68,15 @@ class Function:
     def result_type(self) -> Any:
         return self._resolve(self.signature.return_annotation)
 
+    def may_return_none(self) -> bool:
+        try:
+            kind = self.result_type
+        except TypeError:  # it is imported only for the type checker
+            return bool(re.search(r"\b(None|Optional|Any)\b", str(self.signature.return_annotation)))
+        with contextlib.suppress(_values.Mismatch):
+            return isinstance(kind, typing.TypeVar) or _values.load(None, kind) is None
+        return False
+
     def _resolve(self, annotation: object) -> Any:
         holder = types.SimpleNamespace(__annotations__={"it": Any if annotation is EMPTY else annotation})
         try:
@@ -189,6 +198,8 @@ class Declaration:
             problem = f"a {type(result).__name__}, whose code would run after the commit"
         elif result is False or (isinstance(status, int) and status >= 300):
             problem = f"{'False' if result is False else f'the status {status}'}: to fail, raise an exception"
+        elif result is None and function is self.function and not function.may_return_none():
+            problem = "None, which its declared type excludes: to fail, raise an exception"
         elif isinstance(result, BaseException):
             problem = f"the exception {type(result).__name__}: to fail, raise it"
         else:

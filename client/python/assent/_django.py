@@ -9,7 +9,15 @@ from django.db import connections, transaction
 
 from ._blocking import is_blocking
 from ._database import ENDED, NO_ROLLBACK, DiscardOnInterruption, wrap_connection
-from ._django_hooks import Usage, blocks, commit_held_blocks, create_server, identify_database, stop_watching
+from ._django_hooks import (
+    Usage,
+    blocks,
+    commit_held_blocks,
+    create_server,
+    has_snapshot,
+    identify_database,
+    stop_watching,
+)
 from ._errors import Error, wrap_hook_errors
 from ._local import Local
 from ._scope import current, log, outside
@@ -19,6 +27,8 @@ HELD = "_assent_held"
 
 class DjangoLocal(Local):
     """Django begins and ends a guarded block itself.  A branch begins and ends within its `atomic()`."""
+
+    has_framework = True
 
     def __init__(self, wrapper: Any) -> None:
         super().__init__(wrapper, wrap_connection(wrapper.connection))
@@ -32,6 +42,16 @@ class DjangoLocal(Local):
         if (scope := current.get()) is not None and scope.step is not None:  # it has got no connection of its own
             self._is_in_test = is_in_test(wrapper)
         self._outer_usage = blocks.get(wrapper)
+
+    def _get_database_name(self) -> object:
+        return self.handle.settings_dict["NAME"]
+
+    def has_snapshot(self) -> bool:
+        return has_snapshot(self.handle)
+
+    def share(self) -> None:
+        super().share()
+        self._usage.is_shared, self._usage.settings = True, self.settings
 
     async def check_idle(self) -> None:
         if self._is_in_test:
@@ -56,6 +76,7 @@ class DjangoLocal(Local):
             await super().begin(is_fenced, prepared_id)
 
     async def flush(self) -> None:
+        self._usage.recover(self.handle)
         if self._usage.has_rollback:
             raise Error("CONFLICT", NO_ROLLBACK)
         # After set_rollback(True) or a caught error, atomic() would roll back without an exception.

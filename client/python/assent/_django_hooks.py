@@ -17,16 +17,23 @@ from django.db.backends.utils import CursorWrapper
 from django.db.utils import ConnectionRouter
 
 from ._blocking import is_blocking, run
-from ._foreign import SERVERS, Server, Watch, has_written, query
+from ._foreign import SERVERS, Server, Watch, has_written, is_insert, query
 from ._handler import current_handler
 from ._local import enlisted, follow_statement
-from ._savepoints import Effect, Span, find_scope, record_effect
+from ._local_settings import LocalSettings
+from ._savepoints import Effect, Span, find_scope, parse_savepoints, record_effect
 from ._scope import current, find_watching_scope, report_enclosing, warn_once
+from ._unseen_writes import SNAPSHOT
 
 WATCH = "_assent_watch"
 ROLLBACK_CHECKS = "_assent_rollback_checks"
 HAS_WRITTEN = "_assent_has_written"  # in the outermost atomic(); absent if that began before this module was imported
 COPY_METHODS = {"copy", "copy_expert", "copy_from"}
+CONSTRAINT_CHECKS_MAX = 20  # each repeats the earlier ones, and the vote makes the last
+CHECK_CONSTRAINTS = (
+    "savepoint assent_check; set constraints all immediate; rollback to savepoint assent_check; "
+    "release savepoint assent_check"
+)
 
 
 class Usage:
@@ -36,6 +43,10 @@ class Usage:
     has_statements = False
     has_rollback = False  # which Django has refused
     held_depth: int | None = None  # of the savepoints, while the block has ended and waits for the response
+    is_shared = False  # it is the branch of a joined request
+    settings: LocalSettings | None = None
+    has_begun = False  # a transaction of the application within it
+    constraint_checks = 0
     _has_undone_error = False
 
     def is_autocommit_expected(self, wrapper: Any) -> bool:
@@ -48,7 +59,6 @@ class Usage:
             wrapper.needs_rollback = self._has_undone_error = False
 
     def run_alone(self, wrapper: Any, send: Callable[[], Any]) -> Any:
-        self.recover(wrapper)
         is_postgresql = wrapper.vendor == "postgresql"  # the others undo only the statement
         if is_postgresql:
             try:
@@ -56,13 +66,17 @@ class Usage:
             except wrapper.Database.Error:  # an atomic() has failed, and this statement rolls it back
                 return send()
         try:
-            return send()
+            result = send()
         except DatabaseError:
             with contextlib.suppress(wrapper.Database.Error):
                 if is_postgresql:
                     query(wrapper.connection, "rollback to savepoint assent_statement")
+                    query(wrapper.connection, "release savepoint assent_statement")
                 self._has_undone_error = not wrapper.needs_rollback
             raise
+        if is_postgresql and self.held_depth is None:  # a held block ends soon, and may have savepoints of its own
+            query(wrapper.connection, "release savepoint assent_statement")
+        return result
 
 
 # The connections that are part of a block.
@@ -111,8 +125,13 @@ def stop_watching(wrapper: Any) -> None:
 
 
 def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **options: Any) -> Any:
-    result, wrapper = send_statement(execute, cursor, *args, **options), cursor.db
-    sql, scope = next(iter(args), ""), find_scope()
+    wrapper, sql, scope = cursor.db, next(iter(args), ""), find_scope()
+    try:
+        result = send_statement(execute, cursor, *args, **options)
+    except DatabaseError:
+        if scope is not None:
+            record_effect(scope, Effect("failed statement", "", wrapper))
+        raise
     if scope is not None:
         follow_statement(wrapper, wrapper.connection, lambda: describe_alias(wrapper), sql)
     if wrapper.in_atomic_block and has_written(cursor.cursor, sql):
@@ -122,11 +141,26 @@ def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **option
     return result
 
 
+def has_snapshot(wrapper: Any) -> bool:
+    return wrapper.vendor == "mysql" and wrapper.isolation_level in (None, "repeatable read")
+
+
+def check_snapshot(wrapper: Any, usage: Usage) -> None:
+    """The application begins a transaction in a joined request."""
+    if usage.has_begun and has_snapshot(wrapper) and (scope := find_scope()) is not None and scope.tables is not None:
+        scope.tables.report(SNAPSHOT)
+    usage.has_begun = True
+
+
 def send_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **options: Any) -> Any:
     wrapper = cursor.db
     if usage := blocks.get(wrapper):
         usage.has_statements = True
-        if usage.is_autocommit_expected(wrapper):
+        usage.recover(wrapper)
+        sql, is_alone = next(iter(args), ""), wrapper.atomic_blocks[-1:] == [usage.atomic] and usage.is_shared
+        if is_alone and not parse_savepoints(sql):
+            check_snapshot(wrapper, usage)
+        if usage.is_autocommit_expected(wrapper) or (is_alone and is_insert(sql)):  # which may find that its row exists
             return usage.run_alone(wrapper, lambda: execute(cursor, *args, **options))
         return execute(cursor, *args, **options)
     if current_handler.get():
@@ -234,6 +268,11 @@ def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
     if current_handler.get() and (usage := blocks.get(wrapper)) and usage.is_autocommit_expected(wrapper):
         usage.recover(wrapper)
         atomic.savepoint = True
+    if (usage := blocks.get(wrapper)) and usage.is_shared and wrapper.atomic_blocks[-1] is usage.atomic:
+        usage.recover(wrapper)
+        check_snapshot(wrapper, usage)
+        if usage.settings is not None:
+            usage.settings.forget()
     if all(outer._from_testcase for outer in wrapper.atomic_blocks):
         vars(wrapper)[HAS_WRITTEN] = False
     scope = find_scope()
@@ -243,6 +282,15 @@ def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
     if scope is not None:
         span = Span(scope.effects[-1], f"an atomic() of {wrapper.alias!r}")
         get_rollback_checks(wrapper)[len(wrapper.atomic_blocks)] = functools.partial(span.roll_back, wrapper)
+
+
+def check_constraints(wrapper: Any) -> None:
+    """The application expects a deferred one to fail its atomic().  The rollback defers them again."""
+    usage = blocks[wrapper]
+    usage.constraint_checks += 1
+    with wrapper.wrap_database_errors:
+        if usage.constraint_checks <= CONSTRAINT_CHECKS_MAX:
+            query(wrapper.connection, CHECK_CONSTRAINTS)
 
 
 def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *details: object) -> None:
@@ -264,7 +312,17 @@ def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *detai
     if len(wrapper.atomic_blocks) <= 1:
         checks.clear()
     rolls_back = kind is not None or wrapper.needs_rollback or wrapper.closed_in_transaction
+    usage = blocks.get(wrapper)
+    local_settings = (
+        usage.settings if usage is not None and wrapper.atomic_blocks[-2:] == [usage.atomic, atomic] else None
+    )
     try:
+        try:
+            if local_settings is not None and atomic.savepoint and not rolls_back:
+                check_constraints(wrapper)
+        except DatabaseError as error:
+            original(atomic, type(error), error, error.__traceback__)
+            raise
         original(atomic, kind, *details)
     except DatabaseError:  # of the commit
         rolls_back = True
@@ -272,6 +330,8 @@ def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *detai
     finally:
         if rolls_back:
             check()
+        if local_settings is not None and not wrapper.needs_rollback:
+            run(local_settings.restore())
 
 
 def commit(original: Callable[[Any], None], wrapper: Any) -> None:

@@ -16,6 +16,7 @@ from ._local import Local, is_connector, open_local
 from ._rows import FIRST_STATES, Rows
 from ._savepoints import Markers, check_losses
 from ._scope import Block, check_inner_block, current, get_transaction, log, warn_once
+from ._unseen_writes import Tables
 
 Headers = Mapping[str, object] | Iterable[tuple[str, object]] | None
 
@@ -46,6 +47,10 @@ ENDED_EARLY = (
 AFTER_RESPONSE = (
     "a guarded block begins after its handler has returned, so the response does not report its failure: enter it in "
     "the handler, or respond with 202 if the call is acknowledged later"
+)
+SECOND_BLOCK = (
+    "a request enters the guard a second time on one database.  That counts as a repetition, whose writes are "
+    "discarded: do all its work in one block, or enter a block that only reads in assent.outside()"
 )
 
 # The branches whose handler has denied its committed work, by table, key and branch, until their rows say so.
@@ -111,6 +116,7 @@ class GuardedBlock:
 
     keeps_empty_work = False  # a cancel whose try has not committed may write
     register: Callable[[], Awaitable[Call]] | None = None  # replaces the call, once the transaction has begun
+    check_work: Callable[[Block], None] | None = None  # after the flush
     is_committed = False
 
     def __init__(
@@ -128,6 +134,7 @@ class GuardedBlock:
         self._table = table
         self._call = call
         self._record_commit: Callable[[], None] = lambda: None
+        self._note_tables: Callable[[], None] = lambda: None
         self._stack = contextlib.AsyncExitStack()  # ends the transaction
         self._scope: Block | None = None  # of the first call
         self._may_have_escaped = False
@@ -165,8 +172,11 @@ class GuardedBlock:
                 if self._call.op in ("try", "action") and not self._call.branch.startswith("consumer:"):
                     local.parent = self._call
                 if scope.tx is not None:
-                    local.markers = Markers(local.database, local.owner, "its database", self._table, scope.tx)
-                    scope.markers[-1].append(local.markers)
+                    local.markers = Markers(local.database, local.owner, "its database", self._table, scope)
+                    enclosing, scope.tables = scope.tables, Tables(scope, scope.tables)
+                    scope.tables.watch(local)
+                    if enclosing is not None:
+                        self._note_tables = functools.partial(enclosing.note_commit, scope.tables)
                 is_try = self._call.op == "try"  # which its cancel undoes
                 if not is_try and scope.tx is not None and scope.tx._mode != "TCC":
                     self._record_commit = check_inner_block("the connection of a guard or message")
@@ -195,6 +205,8 @@ class GuardedBlock:
             await self._finish(verdict)
             if verdict == "RUN":
                 check_losses(scope)
+                if self.check_work is not None:
+                    self.check_work(scope)
             if self._before_commit is not None and verdict == "RUN":
                 await self._before_commit()
             if handler is not None and verdict == "RUN":
@@ -228,6 +240,7 @@ class GuardedBlock:
     async def _note_commit(self, on_commit: Callable[[], Awaitable[object]] | None) -> None:
         self.is_committed = True
         self._record_commit()
+        self._note_tables()
         if on_commit is not None:
             await on_commit()
 
@@ -350,6 +363,15 @@ class BaseGuard:
         self._keys = [parse_key(one) for one in keys or ()]
         self._table = check_table_name(table)
 
+    def _check_second_block(self, request: Request, handler: Handler | None, call: Call, source: object) -> None:
+        """Without a handler, a test may be repeating the call with the same object."""
+        if request._response.first_blocks.get((self._table, source), self) is not handler:
+            return
+        warn_once(SECOND_BLOCK)
+        if self._is_strict and handler is not None:  # the first has committed, so a repetition would succeed
+            contradicted[self._table, make_scoped_key(call), call.branch] = None
+            raise Error("CONFLICT", SECOND_BLOCK)
+
 
 class AsyncGuard(BaseGuard):
     """`Guard` for asyncio."""
@@ -376,7 +398,7 @@ class AsyncGuard(BaseGuard):
             if verdict == "RUN" and handler is not None:
                 request._response.committed.append(functools.partial(block.report_refusal, handler))
 
-        uncommitted, handler = request._response.uncommitted, current_handler.get()
+        uncommitted, handler, outer = request._response.uncommitted, current_handler.get(), current.get()
         uncommitted[None] = self._is_strict  # until the database is known
         if handler is not None and handler.result == "SUCCESS":
             warn_once(AFTER_RESPONSE)
@@ -396,9 +418,13 @@ class AsyncGuard(BaseGuard):
             async with block.run(note_commit, self._is_strict, handler) as verdict:
                 if verdict == "DUPLICATE":  # an earlier call has committed
                     uncommitted.pop(source, None)
+                    if outer is None or not outer.is_deliberate:
+                        self._check_second_block(request, handler, call, source)
                 if verdict not in REFUSALS:
                     opened = local.database.connection if is_connector(connection) else connection
                     yield dataclasses.replace(call, first=verdict == "RUN", connection=opened)
+            if verdict == "RUN":
+                request._response.first_blocks[self._table, source] = handler
         finally:
             request._open_blocks.pop()
         if verdict in REFUSALS:  # only after the commit: the rows may bar a later call

@@ -62,6 +62,7 @@ class FinalResponse:
     def __init__(self) -> None:
         self.uncommitted: dict[object, bool] = {}  # by database, whether the block is strict
         self.committed: list[Callable[[], None]] = []  # each reports a refusal that its handler has not made
+        self.first_blocks: dict[object, Handler | None] = {}  # by guard table and database, those that have run
 
     def __bool__(self) -> bool:
         return bool(self.uncommitted or self.committed)

@@ -10,8 +10,9 @@ import contextlib
 import re
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
+from urllib.parse import parse_qsl, unquote
 
-from ._call import Request
+from ._call import Request, list_targets
 from ._client import AsyncClient, Client
 from ._cluster import IDENTITY_HEADER
 from ._database import GUARD_TABLE
@@ -19,14 +20,28 @@ from ._deferred import DeferredTransaction
 from ._errors import Error, OutcomeUnknown, Refused
 from ._handler import UnsuccessfulResponse, classify_exception
 from ._lock_waits import LockWatch
-from ._propagation import OUTSIDE_HEADER, REFUSAL_HEADER, STEP_HEADER, VOTE_HEADER, Invitation, verify_invitation
+from ._propagation import (
+    OUTSIDE_HEADER,
+    REFUSAL_HEADER,
+    SAFE_METHODS,
+    SEE_OTHER,
+    STEP_HEADER,
+    VOTE_HEADER,
+    Invitation,
+    verify_invitation,
+)
 from ._scope import Scope, current, log, warn_once
 from ._transaction import AsyncTransaction, BaseTransaction, Transaction, run_global
 from ._transport import quote
+from ._unseen_writes import TABLES_HEADER, Policy
 
 Stack = contextlib.AsyncExitStack[bool | None]
 
 REFUSAL_CHARACTERS_MAX = 500
+FOUND = (
+    "a joined request has written and then responds with 302, which may also lead to a login or an error page: respond "
+    "with 303 after a success, and with an error status after a failure"
+)
 
 
 def format_header(message: str) -> str:
@@ -45,7 +60,15 @@ class JoinedRequest:
     tx: BaseTransaction | None = None
     scope: Scope | None = None
 
-    def __init__(self, client: Client | AsyncClient, keys: Sequence[bytes], request: Request, is_strict: bool) -> None:
+    def __init__(
+        self,
+        client: Client | AsyncClient,
+        keys: Sequence[bytes],
+        request: Request,
+        unseen_writes: Policy,
+        is_strict: bool,
+    ) -> None:
+        self._unseen_writes = unseen_writes
         self.watch: LockWatch | None = None
         self._is_strict = is_strict
         self.headers: dict[str, str] = {}
@@ -82,17 +105,36 @@ class JoinedRequest:
                     watch = self.watch = LockWatch(transport, tx.xid, tx._scope)
                     for _, resource, local in tx._members:
                         await watch.add(resource, local)
+                        local.share()
                     await stack.enter_async_context(watch.start())
+                for _, resource, local in tx._members if self._request.method not in SAFE_METHODS else ():
+                    await tx._tables.inspect(resource, local.database)
+                tx._tables.policy = self._unseen_writes
+                tx._tables.add_unseen(self._request.headers.get(TABLES_HEADER))
                 self._stack = stack.pop_all()
         except Exception as error:
             raise self._refuse("cannot join the transaction", error, 409) from error
 
-    async def finish(self, status: int) -> None:
+    def _has_redirected_after_work(self, status: int, location: str) -> bool:
+        """A redirect also stands for a refusal: that to a login page names the request's path in its query."""
+        assert self.tx is not None
+        scope, paths = self.tx._scope, {unquote(target.partition("?")[0]) for target in list_targets(self._request)}
+        named = (unquote(value.partition("?")[0]) for _, value in parse_qsl(location.partition("?")[2]))
+        return (
+            status in SEE_OTHER
+            and not scope.exception
+            and not any(one.endswith(tuple(paths)) for one in named)
+            and any(one.kind in ("write", "step", "request") and not one.is_undone for one in scope.effects[-1])
+        )
+
+    async def finish(self, status: int, location: str) -> None:
         """Vote for a successful response, and roll back for any other.  Raises Refused if the vote fails."""
         assert self.tx is not None
-        if not 200 <= status < 300:
+        if not 200 <= status < 300 and not self._has_redirected_after_work(status, location):
             await self.roll_back(UnsuccessfulResponse())
             return
+        if status == 302:
+            self.tx._scope.suspect(FOUND)
         if exception := self.tx._scope.exception:
             message = f"the handler of a joined request has raised {exception}, which became a successful response"
             if self._is_strict or isinstance(self.tx, DeferredTransaction):
@@ -105,6 +147,7 @@ class JoinedRequest:
             self._check_repetition()
             raise self._refuse("cannot vote for the commit", error, 500) from error
         self.headers[VOTE_HEADER] = f"{self.tx.xid}=commit"
+        self.headers |= self.tx._tables.format_header()
         if any(effect.kind == "step" for effect in self.tx._scope.effects[-1]):
             self.headers[STEP_HEADER] = "true"
         if write := self.tx._scope.outside_write:

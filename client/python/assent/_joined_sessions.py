@@ -5,28 +5,32 @@ Each engine has one connection for the request.  A session's transaction is a sa
 one, whose savepoint is then inside its own.
 """
 
+import asyncio
 import contextlib
 import functools
 import threading
 import weakref
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
-from sqlalchemy import Connection, Engine, event
+from sqlalchemy import Connection, Engine, event, util
 from sqlalchemy.engine import ExceptionContext
 from sqlalchemy.orm import Session, SessionTransaction
 
-from ._blocking import is_in_event_loop, resolve, shield
+from ._blocking import is_in_event_loop, resolve, run, shield
 from ._foreign import read_error_code
 from ._handler import identify_caller
 from ._joined import Stack
+from ._local import Local
 from ._lock_waits import statement_scopes
+from ._savepoints import find_scope
 from ._scope import background, current, warn_once
 from ._sqlalchemy import call, sessions
 from ._sqlalchemy_hooks import is_autocommit
-from ._sqlalchemy_internals import Connect, has_after_commit, intercept_connect
+from ._sqlalchemy_internals import Connect, has_after_commit, intercept_connect, replace_options
 from ._sqlalchemy_rollbacks import find_watch, has_pending_changes
 from ._transaction import BaseTransaction
+from ._unseen_writes import SNAPSHOT
 
 LOCK_TIMEOUTS = ("55P03", "57014", 1205)
 BLOCKED_LOOP = (
@@ -41,6 +45,7 @@ OVERLAP = (
     "two sessions of a joined request have open transactions: commit or close the first before using the second, or "
     "only read in the first, and do not use it until the second has ended"
 )
+ISOLATION = "the transaction of a joined request has begun before its handler: set the isolation level on the engine"
 END = "_assent_end"  # of a SessionTransaction
 STILL_RUNNING = "a task is still running a statement at the end of a joined request: await the task"
 HOOKS = "a joined request cannot run after_commit listeners: it commits after its response"
@@ -52,6 +57,8 @@ class Turn(NamedTuple):
     session: Session
     savepoint: object
     caller: object
+    options: Any  # of the connection before this turn
+    settings: dict[str, str]  # the same of SET LOCAL
 
 
 class Binding:
@@ -61,8 +68,11 @@ class Binding:
         self.tx = tx
         self.connections: dict[Engine, Connection] = {}
         self.autocommitting: set[Connection] = set()  # their sessions need no commit(), so they get no savepoint
+        self.locals: dict[Connection, Local] = {}
         self.blocks_loop = False
+        self._used: set[Connection] = set()
         self._connecting: set[Connection] = set()
+        self._reserved: dict[Connection, Session] = {}  # for one statement, whose end the other sessions await
         self._sessions: dict[Session, set[Connection]] = {}  # with those on which its transaction is a savepoint
         self._turns: dict[Connection, list[Turn]] = {}  # only the last may run statements
 
@@ -70,12 +80,55 @@ class Binding:
         """Whether the session that has the connection can let another one run first."""
         if connection in busy or not (turns := self._turns.get(connection)):
             return False
-        session, savepoint, caller = turns[-1]
+        session, savepoint, caller, *_ = turns[-1]
         if connection.get_nested_transaction() is not savepoint or (
             connection.dialect.is_async and caller != identify_caller()
         ):
             return False
         return (watch := find_watch(session.get_transaction())) is not None and not watch.has_written(connection)
+
+    def is_free(self, connection: Connection) -> bool:
+        """Whether another session can begin."""
+        if connection.engine not in self.connections or any(
+            connection in one for one in (self._connecting, self._reserved, busy)
+        ):
+            return False
+        return not connection.in_nested_transaction() or self._can_wait(connection)
+
+    def is_idle(self, session: Session, connection: Connection) -> bool:
+        """Whether a rollback of the session would undo nothing."""
+        if (settings := self.locals[connection].settings) is not None and settings.is_changed():
+            return False
+        return connection in self.autocommitting or not self._has_uncommitted_changes(session, {connection})
+
+    def has_written(self, connection: Connection) -> bool:
+        return any(one.kind == "write" and one.connection is connection for one in self.tx._scope.effects[-1])
+
+    @contextlib.contextmanager
+    def reserve(self, connection: Connection, session: Session) -> Iterator[None]:
+        self._reserved[connection] = session
+        try:
+            yield
+        finally:
+            self._reserved.pop(connection, None)
+
+    def _replace_settings(self, connection: Connection, values: dict[str, str]) -> dict[str, str]:
+        """Return those of the session that had the connection."""
+        if (settings := self.locals[connection].settings) is None:
+            return {}
+        wait: Any = util.await_only if connection.dialect.is_async else run
+        replaced: dict[str, str] = wait(settings.restore())
+        wait(settings.apply(values))
+        return replaced
+
+    def _begin_turn(self, connection: Connection) -> tuple[Any, dict[str, str]]:
+        """A session gets nothing of another.  Return what the one that waits has set."""
+        if connection in self._used and self.locals[connection].has_snapshot() and find_scope() is not None:
+            self.tx._tables.report(SNAPSHOT)
+        self._used.add(connection)
+        options = connection.get_execution_options()
+        replace_options(connection, connection.engine.get_execution_options())
+        return options, self._replace_settings(connection, {})
 
     def _end_turns(self, session: Session, used: set[Connection]) -> None:
         for connection in used.intersection(self.connections.values()):
@@ -84,13 +137,18 @@ class Binding:
                 self.tx._fail(OVERLAP)
                 turns.clear()
             elif turns and turns[-1].session is session:
-                turns.pop()
-                if turns and not connection.invalidated and (watch := find_watch(turns[-1].session.get_transaction())):
-                    try:
+                ended = turns.pop()
+                replace_options(connection, ended.options)
+                if connection.invalidated:
+                    continue
+                try:
+                    self._replace_settings(connection, {})
+                    if turns and (watch := find_watch(turns[-1].session.get_transaction())):
                         watch.restart(connection)
-                    except BaseException:  # its rollback would undo what the second session has committed
-                        self.tx._fail(OVERLAP)
-                        raise
+                        self._replace_settings(connection, ended.settings)
+                except BaseException:  # its rollback would undo what the second session has committed
+                    self.tx._fail(OVERLAP)
+                    raise
 
     def attach(self, session: Session, transaction: SessionTransaction) -> None:
         used = self._sessions[session] = set()
@@ -99,6 +157,10 @@ class Binding:
             connection = self.connections.get(bind)
             if connection is None:
                 return connect(bind, options)
+            if "isolation_level" in (options or ()):
+                self.tx._scope.explain(ISOLATION)
+            while connection.dialect.is_async and self._reserved.get(connection, session) is not session:
+                util.await_only(asyncio.sleep(0.001))
             has_savepoint = connection not in self.autocommitting
             turns = self._turns.setdefault(connection, [])
             if has_savepoint and connection not in used:
@@ -109,8 +171,9 @@ class Binding:
                     if connection.in_nested_transaction() and not self._can_wait(connection):
                         raise self.tx._fail(OVERLAP)
                     used.add(connection)
+                    earlier = self._begin_turn(connection)
                     connect_joined(connect, bind, options)
-                    turns.append(Turn(session, connection.get_nested_transaction(), identify_caller()))
+                    turns.append(Turn(session, connection.get_nested_transaction(), identify_caller(), *earlier))
                     return connection
                 finally:
                     self._connecting.discard(connection)
@@ -225,4 +288,5 @@ async def join_engines(tx: Any, engines: Mapping[str, Any], before: Stack, after
         if is_autocommit(synchronous):
             binding.autocommitting.add(synchronous)
         await resolve(tx.join(resource, connection))
+        binding.locals[synchronous] = tx._members[-1].local
         binding.connections[getattr(engine, "sync_engine", engine)] = synchronous

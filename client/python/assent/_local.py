@@ -18,7 +18,9 @@ from ._database import ENDED, Database, is_connection, list_classes, wrap_connec
 from ._errors import Error
 from ._handler import current_handler
 from ._late_tasks import watch_connection
+from ._local_settings import LocalSettings
 from ._savepoints import Markers, follow_savepoints, parse_savepoints
+from ._unseen_writes import TableUsage
 
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
 
@@ -32,8 +34,13 @@ def find_markers(driver: object) -> Markers | None:
 
 def follow_statement(connection: object, driver: object, label: Callable[[], str], sql: object) -> None:
     """A framework's `connection` has run `sql` in a block."""
-    if (commands := parse_savepoints(sql)) and not ((markers := find_markers(driver)) and markers.sees_statements):
-        follow_savepoints(connection, label(), commands)
+    if (local := enlisted.get(id(driver))) is not None and local.usage is not None:
+        local.usage.overwrite = None
+    if commands := parse_savepoints(sql):
+        if (markers := find_markers(driver)) is None:
+            follow_savepoints(connection, label(), commands)
+        elif not markers.sees_statements:
+            markers.follow(commands)
 
 
 def is_connector(handle: object) -> bool:
@@ -42,6 +49,8 @@ def is_connector(handle: object) -> bool:
 
 class Local:
     """The transaction of a driver's connection.  Subclasses join that of a framework."""
+
+    has_framework = False
 
     def __init__(self, handle: Any, database: Database) -> None:
         self.handle = handle  # what the application passed
@@ -52,6 +61,8 @@ class Local:
         self.source: object = None  # if the connection can be kept after the block: its kind and database
         self.is_working = False  # the application's part of a branch has begun
         self.markers: Markers | None = None
+        self.usage: TableUsage | None = None
+        self.settings: LocalSettings | None = None  # of a joined request
         self.parent: Call | None = None  # a global transaction that may undo this one after its commit
         self.before_commit: dict[object, Callable[[], Awaitable[None]]] = {}  # they follow all other statements
 
@@ -71,6 +82,23 @@ class Local:
         if self._is_enlisted:
             self._is_enlisted = False
             enlisted.pop(id(self.database.connection), None)
+
+    def name_database(self) -> str:
+        """Its kind and name, on which all libraries agree without a registration."""
+        return f"{'postgresql' if self.database.HAS_SETTINGS else 'mysql'}:{self._get_database_name()}"
+
+    def _get_database_name(self) -> object:
+        return self.database.get_name()
+
+    def has_snapshot(self) -> bool:
+        """Whether a plain read misses later commits, without an error at the write that follows."""
+        return not self.database.HAS_SETTINGS
+
+    def share(self) -> None:
+        """The branch serves a joined request, whose own transactions are only savepoints."""
+        if self.database.HAS_SETTINGS and self.markers is not None:
+            self.settings = LocalSettings(self.database)
+            self.markers.precede = self.settings.remember
 
     def list_handles(self) -> list[object]:
         """The objects that the block's tasks must no longer use once it has failed."""
@@ -96,6 +124,13 @@ class Local:
             await self.database.execute("select 1")
         except Exception as error:
             raise Error("CONFLICT", ENDED) from error
+
+    def may_have_written(self) -> bool:
+        """In a way that no framework has reported."""
+        if self.usage is not None and self.usage.has_unnamed_write:
+            return True
+        is_seen = self.usage is not None and self.markers is not None and self.markers.sees_statements
+        return not self.has_framework and (not is_seen or (self.usage is not None and self.usage.has_named_write))
 
     def check_flushed(self) -> None:
         """Fail if the framework has changes that were made after `flush()`."""

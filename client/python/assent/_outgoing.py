@@ -1,16 +1,20 @@
 """A request to another service within a transaction, whichever HTTP client sends it."""
 
+import contextlib
 import secrets
 import time
 from collections.abc import MutableMapping, Sequence
+from typing import NamedTuple
 
 import httpx
 
 from ._cluster import IDENTITY_HEADER
-from ._errors import OutcomeUnknown
+from ._errors import Error, OutcomeUnknown
 from ._propagation import (
     OUTSIDE_HEADER,
     REFUSAL_HEADER,
+    SAFE_METHODS,
+    SEE_OTHER,
     STEP_HEADER,
     TRANSACTION_HEADER,
     VOTE_HEADER,
@@ -20,56 +24,107 @@ from ._propagation import (
     read_keys,
 )
 from ._savepoints import record_call
-from ._scope import SERVICES, Spawned, background, current, find_watching_scope, warn_once
+from ._scope import SERVICES, Block, Spawned, background, current, find_watching_scope, get_transaction, warn_once
 from ._transaction import BaseTransaction
+from ._unseen_writes import TABLES_HEADER
 
 Headers = MutableMapping[str, str]
 
 # Of a request in a transaction without a timeout.  It ends with the request's vote.
 TIMEOUT_MS = 60_000
+REDIRECTS = (301, 302, 303, 307, 308)
+UNDONE_TWICE = (
+    "a compensation sends a request to a listed service.  The step's own requests were part of the transaction, and "
+    "are undone already: remove this request, or send both in assent.outside()"
+)
 UNLISTED = (
     "an intercepted client sends a request to a URL that is not listed, and a rollback will not undo it: list that "
     "service, or send the request in assent.outside()"
 )
 
 
-class ServiceCall:
-    """A context for sending it.  Unless its response has a vote for the commit, the transaction can only roll back."""
+class Message(NamedTuple):
+    """A request of any HTTP client."""
 
-    def __init__(self, tx: BaseTransaction, name: str, may_write: bool) -> None:
+    method: str
+    url: httpx.URL
+    headers: Headers
+    body: object  # its bytes, or the object that produces them
+
+    def may_write(self) -> bool:
+        return self.method not in SAFE_METHODS
+
+    def identify(self, location: str = "") -> object:
+        """What a repetition has in common with it."""
+        return self.method, self.url.join(location).copy_with(fragment=None), self.body or b""
+
+
+class ServiceCall:
+    """A context for sending it.  The transaction can commit only after its vote, or that of its repetition."""
+
+    def __init__(self, tx: BaseTransaction, message: Message, repeated: "ServiceCall | None") -> None:
         self._tx = tx
-        self._may_write = may_write
-        self._name = name
+        self._message = message
+        self._name = f"{message.method} {message.url.scheme}://{message.url.netloc.decode()}{message.url.path}"
         self._scope = current.get() or tx._scope
         self.xid = f"xa-{int(time.time()) & 0xFFFFFFFF:08x}{secrets.token_hex(12)}"
-        tx._expect_child(self, f"{name} is still in progress")
+        self.has_response = False
+        self.awaited: list[object] = []  # identifies the requests of which one must repeat it
+        self.attempts: list[Message] = [message] if repeated is None else [message, *repeated.attempts]
+        self.repetition: ServiceCall | None = None
+        tx._expect_child(self, f"{self._name} is still in progress")
 
     def __enter__(self) -> None:
         pass
 
     def __exit__(self, kind: type[BaseException] | None, *details: object) -> None:
-        if kind is not None:
+        last = self
+        while last.repetition is not None:
+            last = last.repetition
+        if kind is not None and not last.awaited:
             self._tx._fail(f"{self._name} has failed with {kind.__name__}")
 
     async def check(self, status: int, headers: Headers) -> OutcomeUnknown | None:
-        """Return the error to raise in place of the response."""
+        """Return the error to raise in place of the response.  Only the first response counts."""
+        if self.has_response:
+            return None
+        self.has_response = True
         vote, refusal, is_success = headers.get(VOTE_HEADER), headers.get(REFUSAL_HEADER), 200 <= status < 300
-        if is_success and vote == f"{self.xid}=commit":
+        if (is_success or status in SEE_OTHER) and vote == f"{self.xid}=commit":
             if write := headers.get(OUTSIDE_HEADER):
                 self._tx._scope.tolerate_write(f"in {self._name}, {write}")
+            self._tx._tables.add_unseen(headers.get(TABLES_HEADER))
             if STEP_HEADER in headers:
                 await record_call(self._scope, "step", f"a step of {self._name}")
-            elif self._may_write:
+            elif self._message.may_write():
                 await record_call(self._scope, "request", self._name)
             self._tx._accept_vote(self)
             return None
         failure = f"{self._name} has responded with {status}" + (f": {refusal}" if refusal else "")
+        location = headers.get("Location", "") if status in REDIRECTS else ""
+        if (status == 401 or location) and not vote and not refusal:
+            with contextlib.suppress(Error, httpx.InvalidURL):
+                awaited = [one.identify(location) for one in ([self._message] if location else self.attempts)]
+                if await self._tx._bar_child(self.xid):
+                    self._tx._expect_vote(self, f"{failure}, and was not repeated with the same method and body")
+                    self.awaited = awaited
+                    return None
+                failure += " after it had begun its work"
         if is_success:
             failure += ", but has not joined the transaction: enable joining in that service"
         self._tx._fail(failure)
         if is_success or vote == f"{self.xid}=heuristic":
             return self._tx._record_escape(f"the work of another service may have been committed: {failure}")
         return None
+
+
+def list_open_calls() -> list[ServiceCall]:
+    children = () if (tx := get_transaction()) is None else tx._list_unvoted()
+    return [child for child in children if isinstance(child, ServiceCall)]
+
+
+def find_repeated_call(message: Message) -> ServiceCall | None:
+    return next((call for call in list_open_calls() if call.awaited and message.identify() in call.awaited), None)
 
 
 def parse_service(address: str | httpx.URL) -> httpx.URL:
@@ -95,15 +150,34 @@ class Services:
         if not self._urls:
             raise ValueError("no service is named")
 
-    async def begin_call(self, method: str, address: str | httpx.URL, headers: Headers) -> ServiceCall | None:
+    async def continue_call(self, message: Message) -> ServiceCall | None:
+        """For each request that a client sends for one of the application's.  One for a token does not join."""
+        header = message.headers.get(TRANSACTION_HEADER, "")
+        for call in list_open_calls():
+            if not call.has_response and header.startswith(f"xid={call.xid},"):
+                return call
+        return await self.begin_call(message) if header or find_repeated_call(message) else None
+
+    async def begin_call(self, message: Message) -> ServiceCall | None:
         """Add the headers of a request that joins."""
+        method, url, headers, _ = message
         if headers.pop(TRANSACTION_HEADER, None):  # of an earlier attempt, or copied from an incoming request
             headers.pop(IDENTITY_HEADER, None)
+            headers.pop(TABLES_HEADER, None)
         scope = current.get() or background
+        is_cancel = isinstance(scope, Block) and scope.step is not None and scope.step.op == "cancel"
+        if is_cancel and message.may_write() and any(is_within(url, service) for service in self._urls):
+            warn_once(UNDONE_TWICE)
         if scope.tx is None and scope is not background and not isinstance(scope, Spawned):
             return None
-        url, may_write = httpx.URL(address), method not in ("GET", "HEAD", "OPTIONS")
+        may_write, repeated = message.may_write(), find_repeated_call(message)
         if not any(is_within(url, service) for service in self._urls):
+            if repeated is not None and scope.tx is not None:
+                if may_write:
+                    raise scope.tx._fail(
+                        f"a {method} was redirected to {url.netloc.decode()}, at a URL that is not listed"
+                    )
+                scope.tx._accept_vote(repeated)
             if may_write and scope.tx is not None and scope.step is None:
                 warn_once(UNLISTED)
             return None
@@ -114,11 +188,15 @@ class Services:
             elif may_write and isinstance(scope, Spawned):
                 scope.check_request(name)
             return None
-        call = ServiceCall(tx, f"{method} {url.scheme}://{url.netloc.decode()}{url.path}", may_write)
+        call = ServiceCall(tx, message, repeated)
+        if repeated is not None:
+            repeated.repetition = call
+            tx._accept_vote(repeated)
         with call:
             await tx._ensure_begun()
         invitation = Invitation(call.xid, tx.xid, tx._incarnation, tx._get_remaining_ms() or TIMEOUT_MS)
         headers[TRANSACTION_HEADER] = format_invitation(invitation, self._key, method, url.raw_path.decode())
+        headers.update(tx._tables.format_header())
         if tx._cluster:
             headers[IDENTITY_HEADER] = tx._cluster
         return call

@@ -2,20 +2,30 @@
 
 import contextlib
 import functools
+import gc
 import inspect
-from collections.abc import AsyncIterator, Callable, Coroutine
+import sys
+import weakref
+from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
 from typing import Any
 
 from ._blocking import run
+from ._scope import is_new_call_stack, warn_once
 
 # Takes a statement, and whether it is executed and not only prepared.  It may run statements of its own.
 Precede = Callable[[str, bool], Coroutine[Any, Any, None]]
 
 PSYCOPG2_METHODS = "execute", "executemany", "callproc", "copy_from", "copy_expert"
+IMMUTABLE_TYPE = 1 << 8  # Py_TPFLAGS_IMMUTABLETYPE
+HIDDEN_CURSOR = (
+    "psycopg2 hides the statements of a cursor, so a savepoint that covers only one of the block's databases would go "
+    "unnoticed: open the cursors after tx.join(), and do not pass psycopg2.extensions.cursor as their factory"
+)
 
 observers: dict[int, Precede] = {}  # by the id of the connection
 # The ids of psycopg2's connections on which a guarded block has begun another transaction.
 continued: set[int] = set()
+observed_cursors: weakref.WeakSet[type] = weakref.WeakSet()
 
 
 def describe_query(cursor: Any, query: Any = "", *_: object, **__: object) -> str:
@@ -74,14 +84,26 @@ def install_psycopg_hooks() -> None:
     psycopg.AsyncCursor.copy = copy  # type: ignore[method-assign,assignment]
 
 
-@functools.cache
 def install_psycopg2_hooks() -> None:
-    """These classes are usually chosen for each cursor."""
-    from psycopg2 import extras
+    """For every class of cursors that has been defined in Python so far."""
+    import psycopg2.extensions
 
-    for kind in extras.DictCursor, extras.RealDictCursor, extras.NamedTupleCursor:
-        for name in PSYCOPG2_METHODS:
-            setattr(kind, name, wrap_method(getattr(kind, name), describe_query))
+    for kind in psycopg2.extensions.cursor.__subclasses__():
+        if kind not in observed_cursors and not kind.__flags__ & IMMUTABLE_TYPE:
+            observed_cursors.add(kind)
+            for name in PSYCOPG2_METHODS:
+                setattr(kind, name, wrap_method(getattr(kind, name), describe_query))
+
+
+def check_hidden_cursors(handles: Sequence[object]) -> None:
+    """At the end of a block with several databases.  The search is slow, so it runs once for each call stack."""
+    extensions = sys.modules.get("psycopg2.extensions")
+    if extensions is None or not (connections := [one for one in handles if isinstance(one, extensions.connection)]):
+        return
+    if is_new_call_stack():
+        kinds = {type(found) for found in gc.get_referrers(*connections)}
+        if any(issubclass(kind, extensions.cursor) and observed_cursors.isdisjoint(kind.__mro__) for kind in kinds):
+            warn_once(HIDDEN_CURSOR)
 
 
 @functools.lru_cache(maxsize=100)
@@ -96,7 +118,8 @@ def derive_cursor(factory: Any) -> type:
                 continued.add(id(connection))
             return original(cursor, *args, **options)
 
-        return wrap_method(send, describe_query)
+        return send
 
+    install_psycopg2_hooks()
     base = factory or psycopg2.extensions.cursor
     return type(base.__name__, (base,), {name: wrap(getattr(base, name)) for name in PSYCOPG2_METHODS})

@@ -41,6 +41,14 @@ async def create_identity(database: Database, table: str) -> None:
     await database.execute(database.UPSERT.format(table=table), *IDENTITY_KEY, 0, 1 + secrets.randbits(62))
 
 
+async def lock_confirms(database: Database, table: str, xid: str) -> None:
+    """The cluster calls the confirms of a transaction in parallel.  Two that change one row must take turns."""
+    if database.HAS_SETTINGS:
+        await database.execute("select pg_catalog.pg_advisory_xact_lock(hashtext('assent confirms'), hashtext(?))", xid)
+    elif database.KINDS:  # SQLite has only one lock
+        await database.execute(database.UPSERT.format(table=table), xid, "!confirms", CONFIRMED, 0)
+
+
 class Row(NamedTuple):
     state: int
     token: int

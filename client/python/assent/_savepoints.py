@@ -3,40 +3,37 @@
     evidence                                      on                                    it covers
     the statements that name a savepoint          members, aliases and engines          steps, requests, members' writes
     the frameworks' transactions and sessions     aliases and engines                   the same
-    a marker in the transaction                   members, also within a procedure      steps and requests
+    a marker in the transaction                   members, also within a procedure      the same
 
-A rollback to a savepoint removes the later markers, and a release keeps them.  A savepoint of our own could not be the
-marker, because a release removes it too.
+The marker holds the number of the block's effects so far.  A rollback to a savepoint restores its earlier value, and a
+release keeps it.  A savepoint of our own could not be the marker, because a release removes it too.
 """
 
-import collections
 import dataclasses
 import re
 import secrets
-from typing import TYPE_CHECKING, Literal
+from collections.abc import Awaitable, Callable
+from typing import Any, Literal
 
 from ._call import Call, make_scoped_key
-from ._database import VALUE, Database
+from ._database import Database
 from ._foreign import MySql, PostgreSql, read_error_code
 from ._rows import TRIED
 from ._scope import Block, Scope, current, warn_once
-
-if TYPE_CHECKING:
-    from ._transaction import BaseTransaction
+from ._sql_text import strip_values
 
 Kind = Literal["step", "request"]
 
 # No statement without one of these words can set, release or roll back to a savepoint of its transaction.
 SAVEPOINT_WORDS = "savepoint", "release", "rollback", "call", "execute"
+SAVEPOINT_WORD = re.compile(rf"\b(?:{'|'.join(SAVEPOINT_WORDS)})\b", re.IGNORECASE)
 SAVEPOINT = re.compile(
     r"""\s*(savepoint|release|rollback)(?:\s+(?:work|transaction))?(?:\s+to)?(?:\s+savepoint)?\s+["`]?([^\s"`]+)"""
 )
 SQLALCHEMY_SAVEPOINT = "sa_savepoint_"  # its hooks know whether a rollback only ends a session that has read
 FAILED_TRANSACTION = "25P02"
-COUNT_IN_SETTING = (
-    "select pg_catalog.set_config('{0}', "
-    "(coalesce(nullif(pg_catalog.current_setting('{0}', true), ''), '0')::bigint + 1)::text, true)"
-)
+GENERATED_NAME = re.compile(rf"{SQLALCHEMY_SAVEPOINT}\d+|s\d+_x\d+|assent_\w+")  # which no procedure knows
+SETTING = "assent.marker"
 UNUSABLE_TABLE = (1142, 1146)  # of MySQL
 CALL_REMEDY = "only a rollback of the entire transaction undoes that: call it after the inner block has succeeded"
 WRITE_REMEDY = "a savepoint covers one database: set one in each, or declare the write with assent.outside()"
@@ -67,15 +64,15 @@ def record_effect(scope: Scope, effect: Effect) -> None:
 async def record_call(scope: Scope, kind: Kind, description: str) -> None:
     record_effect(scope, Effect(kind, description))
     for markers in tuple(marker for group in scope.markers for marker in group):
-        await markers.add(kind)
+        await markers.note_call()
 
 
 class Span:
     """The effects since the begin of a savepoint or a local transaction."""
 
-    def __init__(self, effects: list[Effect], name: str) -> None:
+    def __init__(self, effects: list[Effect], name: str, start: int | None = None) -> None:
         self._effects, self._name = effects, name
-        self._start = len(self._effects)
+        self._start = len(effects) if start is None else start
 
     def list_effects(self, connection: object) -> list[Effect]:
         return [effect for effect in self._effects[self._start :] if effect.connection is connection]
@@ -95,14 +92,14 @@ class Span:
 
 
 def may_change_savepoints(sql: str) -> bool:
-    return any(map(sql.lower().__contains__, SAVEPOINT_WORDS))
+    return any(map(sql.lower().__contains__, SAVEPOINT_WORDS)) and SAVEPOINT_WORD.search(sql) is not None
 
 
 def parse_savepoints(sql: object) -> list[tuple[str, str]]:
     """The verbs and names, in lower case."""
     if not isinstance(sql, str) or not may_change_savepoints(sql):
         return []
-    statements = VALUE.sub(lambda found: found[1] or " ", sql).lower().split(";")
+    statements = strip_values(sql).lower().split(";")
     return [(found[1], found[2]) for found in map(SAVEPOINT.match, statements) if found]
 
 
@@ -123,70 +120,89 @@ def follow_savepoints(connection: object, label: str, commands: list[tuple[str, 
         stack.append((name, Span(scope.effects[-1], f"a savepoint at {label}")))  # a rollback keeps the savepoint
 
 
-def report_loss(block: Block, kind: str, savepoint: str, description: str) -> None:
-    remedy = WRITE_REMEDY if kind == "write" else CALL_REMEDY
-    block.suspect(f"{savepoint} has rolled back, but {description} has run inside it, and {remedy}", kind == "step")
-
-
 def check_losses(block: Block) -> None:
     """Call it before the commit, and after `Markers.check()`."""
     for effect in block.effects[-1]:
         if effect.savepoint and not effect.is_undone and effect.kind in ("step", "request", "write"):
-            report_loss(block, effect.kind, effect.savepoint, effect.description)
-    for markers in block.markers[-1]:
-        markers.report(block)
+            remedy = WRITE_REMEDY if effect.kind == "write" else CALL_REMEDY
+            loss = f"{effect.savepoint} has rolled back, but {effect.description} has run inside it, and {remedy}"
+            block.suspect(loss, is_certain=effect.kind == "step")
     block.check_suspicions()
 
 
 class Markers:
     """Asks the server of one member what its savepoints have enclosed, and what it has written in those of others.
 
-    It counts the steps and requests in the transaction: in a setting on PostgreSQL, otherwise in a guard row.
+    The marker is a setting on PostgreSQL, and otherwise the token of a guard row.
     """
 
-    def __init__(self, database: Database, owner: object, name: str, table: str, tx: "BaseTransaction") -> None:
+    def __init__(self, database: Database, owner: object, name: str, table: str, block: Block) -> None:
         """`owner` is the connection of the framework, or else of the driver."""
-        self.counts: collections.Counter[Kind] = collections.Counter()  # which the server should have
-        self.statements = 0
-        self._database, self._owner, self._name, self._table, self._tx = database, owner, name, table, tx
-        self._pending: set[Kind] = set()
-        self._lost: list[Kind] = []
+        self.statements = 0  # that the server counts as writes, although they store no work
+        self.observe: Callable[[str], object] = len  # gets each statement of the application
+        self.precede: Callable[[str], Awaitable[None]] | None = None  # the same, and may run statements
+        self._database, self._owner, self._name, self._table, self._block = database, owner, name, table, block
+        self._effects = block.effects[-1]
+        self._position = 0  # the marker that the server should have
+        self._positions: dict[str, int] = {}  # the same at each savepoint
+        self._may_be_lost = False
+        self._prepared: str | None = None  # no statement of ours may come between it and its execution
         self._is_open = True
         self._is_asking = False
         self._row: tuple[str, str] | None = None
         self._enclosing: list[Span] = []  # the innermost savepoints of the other connections
         self._work: tuple[Effect, int] | None = None  # the statements in them, and the earlier count of writes
         self.sees_statements = database.intercept_statements(self._precede)
+        block.markers[-1].append(self)
 
-    async def add(self, kind: Kind) -> None:
+    async def note_call(self) -> None:
         """Another thread or task may be using the connection, so a marker waits for a statement if it can."""
-        if self._is_open and self._database.is_working():
-            if self._database.needs_marker_now():
-                await self._write(kind)
-            else:
-                self._pending.add(kind)
+        if self._is_open and self._database.is_working() and self._database.needs_marker_now():
+            await self._renew_marker()
+            self._may_be_lost = True
 
-    def rewind(self, counts: collections.Counter[Kind]) -> None:
-        """For a rollback that a framework has reported, to a savepoint that was set with these counts."""
-        self.counts = counts
-        self._pending.clear()
+    def follow(self, commands: list[tuple[str, str]]) -> None:
+        for verb, name in commands:
+            if verb == "savepoint":
+                self._positions[name] = self._position
+            elif verb == "rollback" and self._is_followed(name):
+                self._position = self._positions.get(name, 0)
+            follow_savepoints(self._owner, self._name, [(verb, name)])
+
+    def _is_followed(self, name: str) -> bool:
+        """Whether a rollback to this savepoint is reported without the marker."""
+        stack = () if (scope := find_scope()) is None else scope.savepoints.get(self._owner, ())
+        return name.startswith((SQLALCHEMY_SAVEPOINT, "assent_")) or any(name == known for known, _ in stack)
 
     async def _precede(self, sql: str, is_executed: bool) -> None:
         if not self._is_open or not self._database.is_working():
             return
+        if self.precede is not None:
+            await self.precede(sql)
+        if is_executed and not self._is_asking:
+            self.observe(sql)
         commands, scope = parse_savepoints(sql), find_scope()
-        stacks = tuple(scope.savepoints.items()) if scope is not None and not commands else ()
-        enclosing = [span for owner, stack in stacks if owner is not self._owner for _, span in stack[-1:]]
-        is_stale = enclosing != self._enclosing or (self._work is not None and self._work[0].savepoint)
-        if is_stale and not self._is_asking:
-            self._enclosing = enclosing
-            await self._count_writes(scope if enclosing else None)
-        if self._pending and may_change_savepoints(sql):
-            pending, self._pending = self._pending, set()
-            for kind in pending:
-                await self._write(kind)
-        if commands and is_executed:
-            follow_savepoints(self._owner, self._name, commands)
+        stacks = tuple(scope.savepoints.items()) if scope is not None else ()
+        others = [span for key, stack in stacks if key is not self._owner and key is not self for _, span in stack[-1:]]
+        is_hidden = may_change_savepoints(sql) and (
+            not commands or any(verb == "rollback" and not self._is_followed(name) for verb, name in commands)
+        )
+        if not self._is_asking and (not is_executed or sql != self._prepared):
+            names = [name for verb, name in commands if verb == "savepoint"]
+            if is_hidden or any(scope is None or not GENERATED_NAME.fullmatch(name) for name in names):
+                self._enclosing = []
+                await self._count_writes(None)
+                await self._renew_marker(covers_own=bool(others))
+            enclosing = [] if commands else others
+            if enclosing != self._enclosing or (self._work is not None and self._work[0].savepoint):
+                self._enclosing = enclosing
+                await self._count_writes(scope if enclosing else None)
+        self._prepared = None if is_executed else sql
+        if is_executed:
+            self.follow(commands)
+            self._may_be_lost |= is_hidden
+            if is_hidden and scope is not None:  # it may set a savepoint, so the other members count their writes
+                scope.savepoints[self] = [("", Span([], ""))]
 
     async def _count_writes(self, scope: Scope | None) -> None:
         """Find out whether the last statements have written.  With `scope`, record those that follow."""
@@ -212,20 +228,39 @@ class Markers:
             self._work = Effect("statement", f"a write to {self._name}", self._owner), writes
             record_effect(scope, self._work[0])
 
-    def _name_row(self, kind: Kind) -> tuple[str, str]:
+    def _name_row(self) -> tuple[str, str]:
         """It sorts before the others, because the rollback of an insert may leave a lock on the gap."""
         if self._row is None:
-            call = Call(xid=f"!{self._tx.xid}", branch="", op="try", incarnation=self._tx._incarnation)
-            self._row = make_scoped_key(call), secrets.token_hex(8)
-        return self._row[0], f"{kind}s-{self._row[1]}"
+            tx = self._block.tx
+            assert tx is not None
+            call = Call(xid=f"!{tx.xid}", branch="", op="try", incarnation=tx._incarnation)
+            self._row = make_scoped_key(call), f"steps-{secrets.token_hex(8)}"
+        return self._row
 
-    async def _write(self, kind: Kind) -> None:
-        database, self._is_asking = self._database, True
+    async def _ask(self, sql: str, *values: str | int) -> tuple[Any, ...] | None:
+        self._is_asking = True
+        try:
+            return await self._database.execute(sql, *values)
+        finally:
+            self._is_asking = False
+
+    async def _renew_marker(self, covers_own: bool = False) -> None:
+        """Unless the effects since the last one need none."""
+        await self._check_marker()
+        database, position = self._database, len(self._effects)
+        if not any(
+            effect.kind in ("step", "request", "write", "statement")
+            and (covers_own or effect.connection is not self._owner)
+            for effect in self._effects[self._position :]
+        ):
+            return
         try:
             if database.HAS_SETTINGS:
-                await database.execute(COUNT_IN_SETTING.format(f"assent.{kind}s"))
+                await self._ask(f"set local {SETTING} = {position}")
             else:
-                await database.execute(database.UPSERT.format(table=self._table), *self._name_row(kind), TRIED, 0)
+                sql = database.UPSERT.format(table=self._table).replace("calls = ", "token = ?, calls = ", 1)
+                await self._ask(sql, *self._name_row(), TRIED, position, position)
+                self.statements += 1
         except Exception as error:
             if (code := read_error_code(error)) in UNUSABLE_TABLE:
                 warn_once(
@@ -234,31 +269,31 @@ class Markers:
                 return
             if code != FAILED_TRANSACTION:  # only a rollback can follow
                 raise
-        finally:
-            self._is_asking = False
-        self.counts[kind] += 1
-        self.statements += not database.HAS_SETTINGS
+        self._position = position
 
-    async def _read(self, kind: Kind) -> int:
-        if self._database.HAS_SETTINGS:
-            row = await self._database.execute("select pg_catalog.current_setting(?, true)", f"assent.{kind}s")
-        else:
-            sql = f"select calls from {self._table} where xid = ? and branch = ?"
-            row = await self._database.execute(sql, *self._name_row(kind))
-        return int(row[0] or 0) if row else 0
+    async def _check_marker(self) -> None:
+        if not self._may_be_lost or not self._position:
+            return
+        try:
+            if self._database.HAS_SETTINGS:
+                row = await self._ask("select pg_catalog.current_setting(?, true)", SETTING)
+            else:
+                row = await self._ask(
+                    f"select token from {self._table} where xid = ? and branch = ?", *self._name_row()
+                )
+        except Exception as error:
+            if read_error_code(error) != FAILED_TRANSACTION:
+                raise
+            return
+        if row is None and self._database.HAS_SETTINGS:  # a pipeline of psycopg has no result yet
+            return
+        if (found := int(row[0] or 0) if row else 0) < self._position:
+            Span(self._effects[: self._position], f"a savepoint at {self._name}", found).roll_back(self._owner)
+            self._position = found
+        self._may_be_lost = self._database.needs_marker_now()
 
     async def check(self) -> None:
         """Call it at the end of the work, and then verify that the transaction has not failed."""
         self._is_open = False
         await self._count_writes(None)
-        try:
-            for kind, count in self.counts.items():
-                if await self._read(kind) < count:
-                    self._lost.append(kind)
-        except Exception as error:
-            if read_error_code(error) != FAILED_TRANSACTION:
-                raise
-
-    def report(self, block: Block) -> None:
-        for kind in self._lost:
-            report_loss(block, kind, f"a savepoint at {self._name}", f"a {kind}")
+        await self._check_marker()

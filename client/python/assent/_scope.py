@@ -5,6 +5,7 @@
     the same with strict=True,
     a joined request                       is refused
     a thread that a block has started      is refused with strict=True; otherwise it commits, and is flagged
+    the code around a joined request       commits, and causes a warning
     outside(), an ordinary request         is not watched
 
 Tasks inherit the scope.  They and the threads stay watched after the block if its work is or may yet be undone.
@@ -29,18 +30,29 @@ if TYPE_CHECKING:
     from ._call import Call
     from ._savepoints import Effect, Markers, Span
     from ._transaction import BaseTransaction
+    from ._unseen_writes import Tables
 
 REMEDY = "or declare a deliberate write with assent.outside()"
 THREAD_REMEDY = f"start the thread with asyncio.to_thread() or contextvars.copy_context(), {REMEDY}"
 # The application does not expect a rollback to undo what these modules write, and may not know that they do.
 INCIDENTAL_MODULES = {"logging", "django.core.cache.backends.db", "django.contrib.sessions.backends.db"}
+CALL_STACKS_MAX = 1000
 
 log = logging.getLogger("assent")
+call_stacks: set[int] = set()
 
 
 @functools.lru_cache(maxsize=1000)
 def warn_once(message: str) -> None:
     log.warning("%s", message)
+
+
+def is_new_call_stack() -> bool:
+    """For a check that is too slow for every block, and that only leads to a warning."""
+    stack = hash(tuple((id(frame.f_code), frame.f_lasti) for frame, _ in traceback.walk_stack(sys._getframe())))
+    if is_new := stack not in call_stacks and len(call_stacks) < CALL_STACKS_MAX:
+        call_stacks.add(stack)
+    return is_new
 
 
 @functools.cache
@@ -88,8 +100,10 @@ class Scope:
         self.markers: tuple[list[Markers], ...] = outer.markers if outer else ()
         # For each connection, the open savepoints that these blocks have set.
         self.savepoints: dict[object, list[tuple[str, Span]]] = outer.savepoints if outer and outer.effects else {}
+        self.tables: Tables | None = outer.tables if outer else None
         self.failure = ""  # why the block cannot commit
         self.explanation = ""  # of an error that the application has got
+        self._callbacks: dict[object, tuple[int, Callable[[], None]]] = {}
 
     def is_watching(self) -> bool:
         return False
@@ -120,6 +134,16 @@ class Scope:
 
     def call_at_end(self, key: object, callback: Callable[[], None]) -> None:
         """Once for each key, and only if the block ends in the calling thread."""
+        self._callbacks[key] = threading.get_ident(), callback
+
+    def _run_callbacks(self) -> None:
+        for thread, callback in list(self._callbacks.values()):
+            if thread == threading.get_ident():
+                callback()
+
+    def close(self) -> None:
+        self._run_callbacks()
+        self.is_open = False
 
 
 current: contextvars.ContextVar[Scope | None] = contextvars.ContextVar("assent_scope", default=None)
@@ -147,7 +171,6 @@ class Block(Scope):
         self.refuses_suspicions = self.has_strict_setting
         self._routed: set[str] = set()
         self._watches = watches or self.is_strict
-        self._callbacks: dict[object, tuple[int, Callable[[], None]]] = {}
 
     def __enter__(self) -> None:
         install_hooks("._threads")
@@ -157,9 +180,7 @@ class Block(Scope):
     def __exit__(self, *exception: object) -> None:
         self.has_failed |= any(part is not None for part in exception)
         current.set(self._outer)  # not reset(): FastAPI leaves a synchronous dependency in another context
-        for thread, callback in list(self._callbacks.values()):
-            if thread == threading.get_ident():
-                callback()
+        self._run_callbacks()
         for check in list(self.final_checks.values()):
             check()
         self.is_open = False
@@ -215,8 +236,8 @@ class Block(Scope):
         if self.is_joined:
             raise self.fail(
                 f"a write to {name} would commit outside the caller's transaction, which includes only steps, the "
-                "aliases in ASSENT_DATABASES, and Sessions (not Connections) on the very objects in the middleware's "
-                f"`engines`: make it in a step or on one of those, {REMEDY}"
+                "aliases in ASSENT_DATABASES, and one Session or Connection at a time on the very objects in the "
+                f"middleware's `engines`: make it in a step or on one of those, {REMEDY}"
             )
         if self.is_strict:
             raise self.fail(f"a write to {name} would commit outside the block: join that database, {REMEDY}")
@@ -243,9 +264,6 @@ class Block(Scope):
             if not scope.outside_write:
                 scope.outside_write, scope.is_write_tolerated = description, True
             scope = scope._outer
-
-    def call_at_end(self, key: object, callback: Callable[[], None]) -> None:
-        self._callbacks[key] = threading.get_ident(), callback
 
 
 class StepScope(Scope):
@@ -276,15 +294,6 @@ class Spawned(Scope):
         super().__init__()
         self._origin = origin
         self.is_strict = origin.has_strict_setting
-        self._callbacks: dict[object, tuple[int, Callable[[], None]]] = {}
-
-    def call_at_end(self, key: object, callback: Callable[[], None]) -> None:
-        self._callbacks[key] = threading.get_ident(), callback
-
-    def end(self) -> None:
-        for thread, callback in list(self._callbacks.values()):
-            if thread == threading.get_ident():
-                callback()
 
     def is_watching(self) -> bool:
         origin = self._origin
@@ -313,6 +322,30 @@ class Spawned(Scope):
             self._origin.fail(self._origin.outside_write)
 
 
+class Surroundings(Scope):
+    """Of what runs for a joined request before or after its transaction: outer middleware, and `request_finished`."""
+
+    MESSAGE = (
+        "a write to {} before or after a joined request, as in an outer middleware or request_finished, is not part "
+        f"of its transaction: make it within JoinMiddleware, {REMEDY}"
+    )
+
+    def __init__(self, is_strict: bool = False) -> None:
+        super().__init__()
+        self.is_strict = is_strict
+
+    def is_watching(self) -> bool:
+        return self.is_open
+
+    def check_write(self, name: str) -> None:
+        if self.is_strict:
+            self.record_write(name)  # the server may not log an exception that follows the response
+            raise self.fail(self.MESSAGE.format(name))
+
+    def record_write(self, name: str) -> None:
+        warn_once(self.MESSAGE.format(name))
+
+
 class Background(Scope):
     """Of other threads without a request.  One may work for a joined request or a step, as through a queue."""
 
@@ -332,6 +365,9 @@ class Background(Scope):
         finally:
             with self._lock:
                 self._joined -= collections.Counter([source])
+
+    def call_at_end(self, key: object, callback: Callable[[], None]) -> None:
+        """It never ends."""
 
     def is_watching_source(self, source: object, name: Callable[[], str]) -> bool:
         return source in self._joined and name() not in self._reported

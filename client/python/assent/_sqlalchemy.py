@@ -77,6 +77,8 @@ async def call(is_async: bool, function: Callable[[], T]) -> T:
 
 
 class ConnectionLocal(Local):
+    has_framework = True
+
     def __init__(self, handle: object, connection: Connection) -> None:
         super().__init__(handle, wrap_connection(connection.connection.driver_connection))
         self._connection = self.owner = connection
@@ -89,6 +91,13 @@ class ConnectionLocal(Local):
 
     async def _call(self, function: Callable[[], T]) -> T:
         return await call(self.database.is_async, function)
+
+    def _get_database_name(self) -> object:
+        return self._connection.engine.url.database
+
+    def has_snapshot(self) -> bool:
+        level = self._connection.get_execution_options().get("isolation_level")
+        return super().has_snapshot() and (level or self._connection.default_isolation_level) == "REPEATABLE READ"
 
     def _listen(self, target: object, name: str, listener: Callable[..., object]) -> None:
         event.listen(target, name, listener)

@@ -4,10 +4,10 @@ import contextlib
 import functools
 import inspect
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, cast
 
 import sqlalchemy
-from sqlalchemy import Connection
+from sqlalchemy import Connection, Engine, Pool, QueuePool
 from sqlalchemy.orm import InstanceState, Session, SessionTransaction
 
 Connect = Callable[[Any, Any], Connection]  # takes an engine or connection, and execution options
@@ -52,12 +52,37 @@ def renew_savepoint(connection: Connection) -> None:
     connection.dialect.do_savepoint(connection, nested._savepoint)
 
 
+def replace_options(connection: Connection, options: Any) -> None:
+    """`execution_options()` can only add to them."""
+    connection._execution_options = options
+
+
+def count_connections(pool: Pool) -> int | None:
+    """The most that it lends at a time, or None without a limit."""
+    return pool.size() + pool._max_overflow if isinstance(pool, QueuePool) and pool._max_overflow >= 0 else None
+
+
 def autoflush(session: Session) -> None:
     session._autoflush()
 
 
 def has_autocommit_level(connection: Connection) -> bool:
     return connection._is_autocommit_isolation()
+
+
+class LazyConnection(Connection):
+    """Takes a connection from the pool only when it needs one, as after an invalidation."""
+
+    def __init__(self, engine: Engine) -> None:
+        super().__init__(engine, connection=cast(Any, object()))
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        """The constructor's placeholder must be gone before it calls the listeners of `engine_connect`."""
+        super().__setattr__(name, None if name == "_dbapi_connection" and type(value) is object else value)
+
+    def _get_required_transaction(self) -> Any:
+        """A session on this connection must get the transaction that a subclass reports."""
+        return self.get_transaction() or super()._get_required_transaction()
 
 
 class MutedListeners:
@@ -106,9 +131,13 @@ def check_methods() -> None:
         (Session, "_delete_impl", 4),
         (InstanceState, "_modified_event", 4),
         (Connection, "_is_autocommit_isolation", 1),
+        (Connection, "_get_required_transaction", 1),
     ):
         inspect.signature(getattr(owner, name)).bind(*[None] * count)
     inspect.getattr_static(sqlalchemy.NestedTransaction, "_savepoint")
+    count_connections(QueuePool(cast(Any, object)))
+    for name in {"_dbapi_connection", "_execution_options"} - set(Connection.__init__.__code__.co_names):
+        raise AttributeError(f"Connection has no {name}")
 
 
 def check_listeners() -> None:

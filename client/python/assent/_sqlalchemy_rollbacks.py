@@ -276,6 +276,9 @@ def record_write(connection: Connection, cursor: Any, sql: str, parameters: obje
     if scope is not None:
         follow_statement(connection, driver, lambda: describe_engine(connection.engine), sql)
     if not has_written(cursor, sql) and not (context is not None and context.is_crud and cursor.rowcount != 0):
+        is_empty_write = cursor.rowcount == 0 and sql.lstrip()[:6].lower() in ("update", "delete")
+        if is_empty_write and connection.dialect.name in ("mysql", "mariadb") and (markers := find_markers(driver)):
+            markers.statements += 1  # the server counts statements, not rows
         return
     is_member = id(driver) in enlisted
     if not is_member and (not connection.in_transaction() or is_autocommit(connection)):
@@ -322,9 +325,6 @@ def begin_nested(connection: Connection) -> NestedTransaction:
         span = Span(scope.effects[-1], "a begin_nested()")
         is_of_session = caller is not None and caller.f_globals.get("__name__", "").startswith("sqlalchemy.orm.")
         hooks.append(span.undo if is_of_session else span.roll_back)
-    if (markers := find_markers(connection.connection.driver_connection)) is not None:
-        counts = markers.counts.copy()
-        hooks.append(lambda _: markers.rewind(counts))
     return nested
 
 

@@ -25,9 +25,9 @@ from ._errors import Error, Refused
 from ._guard import REFUSALS, GuardedBlock, run_transaction
 from ._local import Local, is_connector, open_local
 from ._propagation import Key, read_keys
-from ._rows import Rows, create_identity, read_identity
+from ._rows import Rows, create_identity, lock_confirms, read_identity
 from ._savepoints import check_losses, record_call
-from ._scope import Block, Spawned, StepScope, check_inner_block, current, enter_scope, get_transaction, log
+from ._scope import Block, Spawned, StepScope, check_inner_block, current, enter_scope, get_transaction, log, warn_once
 from ._step_databases import (
     DjangoAlias,
     check_database,
@@ -89,6 +89,7 @@ class Work:
     verdict: str
     handles: tuple[object, ...]  # the arguments that precede the step's own
     result: object = None
+    function: Function | None = None  # once it has returned
 
 
 class Execution:
@@ -125,12 +126,14 @@ class Execution:
             "timeout_ms": declaration.timeout_ms,
         }
 
-    async def finish(self, op: str) -> None:
+    async def finish(self, op: str, deadline: float | None = None) -> None:
         """Run a callback without waiting for the cluster's call, which is then a repetition."""
         assert self.call is not None
         if op in self.declaration.callbacks:
             body = json.dumps({"payload": self._payload, "resultKind": "JSON", "result": self.kept}).encode()
-            await self._steps._run_callback(self.declaration, dataclasses.replace(self.call, op=op, body=body))
+            await self._steps._run_callback(
+                self.declaration, dataclasses.replace(self.call, op=op, body=body), deadline
+            )
 
 
 class AsyncStep:
@@ -324,6 +327,7 @@ class Steps:
         for may_create in True, False:
             work = await open_work(declaration, handle, deadline)
             block = GuardedBlock(work.local, self._table, make_plain(call), before_commit=before_commit)
+            block.check_work = functools.partial(check_work, declaration, work)
             block.keeps_empty_work = declaration.always_compensates
             block.register = register and functools.partial(register, work.local)
             try:
@@ -392,6 +396,7 @@ class Steps:
                             work.local.parent = step_scope.step
                             yield work
                             execution.check_outcome(work.result)
+                            work.function = declaration.function
             if work.verdict != "RUN":
                 raise Error("TXN_DECIDED", f"the step {declaration.name} was cancelled before it could run")
         except BaseException as error:
@@ -442,7 +447,7 @@ class Steps:
                 await local.verify_open()
         record_commit()
 
-    async def _run_callback(self, declaration: Declaration, call: Call) -> None:
+    async def _run_callback(self, declaration: Declaration, call: Call, deadline: float | None = None) -> None:
         if call.op not in declaration.callbacks:
             raise Error("INVALID", f"the step {declaration.name} has no {call.op}")
         try:
@@ -454,13 +459,19 @@ class Steps:
             raise Error("INVALID", f"the payload is not that of a call of the step {declaration.name}") from error
         zone = restore_timezone(declaration.database, payload)
         with self._restore_context(context), zone, enter_scope(StepScope(None, call)):
-            async with open_handle(declaration.database) as handle, self._guard(declaration, handle, call) as work:
+            async with (
+                open_handle(declaration.database) as handle,
+                self._guard(declaration, handle, call, deadline) as work,
+            ):
                 if work.verdict == "EMPTY":
                     await self._check_database(payload, name_database(declaration.database, handle), work.local)
                 if work.verdict == "RUN" and body.get("resultKind", "JSON") != "JSON":
                     raise Error("BUSY", "the step has committed, but this call does not have its result yet")
+                if work.verdict == "RUN" and call.op == "confirm":
+                    await lock_confirms(work.local.database, self._table, call.xid)
                 if declaration.runs_callback(work.verdict):
                     await invoke(declaration, call.op, work, stored)
+                    work.function = declaration.callbacks[call.op]
         if work.verdict in REFUSALS:
             raise Refused(f"{work.verdict}: {REFUSALS[work.verdict]}")
 
@@ -518,6 +529,25 @@ async def open_work(declaration: Declaration, handle: object, deadline: float | 
     local = await open_local(handle, deadline)
     given = local.database.connection if is_connector(handle) else handle
     return Work(local, "RUN", () if isinstance(declaration.database, DjangoAlias) else (given,))
+
+
+def check_work(declaration: Declaration, work: Work, scope: Block) -> None:
+    """A function that has returned without leaving a write may have declined, or swallowed its error."""
+    local, function, is_step = work.local, work.function, work.function is declaration.function
+    if function is None or (is_step and (declaration.keeps_result or declaration.always_compensates)):
+        return  # its callbacks can tell
+    writes = [one for one in scope.effects[-1] if one.kind == "write" and one.connection is local.owner]
+    if any(not write.is_undone for write in writes) or local.may_have_written():
+        return
+    if writes:
+        raise Error("INVALID", f"{function.name} has returned after all its writes were rolled back: raise the error")
+    if is_step:
+        warn_once(
+            f"the step {declaration.name} has returned without a write, and will still be compensated: to decline, "
+            "raise an exception; otherwise give its callback the parameter `result`, or set always_compensate"
+        )
+    elif any(one.kind == "failed statement" and one.connection is local.owner for one in scope.effects[-1]):
+        warn_once(f"{function.name} has caught a database error and written nothing, but counts as done: raise it")
 
 
 def bind_arguments(declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]) -> dict[str, Any]:

@@ -30,7 +30,7 @@ def run_spawned(scope: Spawned, function: Callable[..., Any], /, *args: Any, **o
         return function(*args, **options)
     finally:
         current.reset(previous)
-        scope.end()
+        scope.close()
 
 
 @functools.wraps(start_thread)

@@ -25,6 +25,7 @@ from ._database import NO_COMMIT
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown
 from ._handler import current_handler
 from ._local import Local, is_connector, open_local
+from ._psycopg_hooks import check_hidden_cursors
 from ._resource import check_access, check_kind
 from ._rows import Rows
 from ._savepoints import Markers, check_losses, record_call
@@ -36,12 +37,14 @@ from ._scope import (
     check_enclosing_transactions,
     check_inner_block,
     current,
+    is_new_call_stack,
     log,
     outside,
     warn_once,
 )
 from ._state import POLL_SECONDS_MAX, State, await_descendants, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transport import Transport, quote
+from ._unseen_writes import Tables
 
 if TYPE_CHECKING:
     from ._steps import Execution
@@ -54,12 +57,15 @@ FINISH_MS = 500
 REPORT_SECONDS = 3.0
 # How long after its deadline a joined request's hooks wait for the outcome.
 HOOK_WAIT_SECONDS = 120.0
+# How long a block's own callback may wait for a lock, which the caller may be holding.
+CALLBACK_SECONDS = 2.0
 COMMITTED = ("COMMITTING", "COMMITTED")
 REASON_CHARACTERS_MAX = 500
 ESCAPED = (
     "the application ended the local transaction at {} inside the block, and its later statements there may have "
     "been committed"
 )
+KEPT = "a table at {} has no transactions, and has kept its changes"
 HOOKS = (
     "a nested transaction cannot run hooks, such as after_commit, because it commits after its block: send a message "
     "through the outbox instead"
@@ -166,6 +172,8 @@ class BaseTransaction:
         self._outer = role.outer
         # The work of TCC is undone by its cancels, wherever it is written.
         self._scope = Block(self, is_strict=role.is_strict, is_joined=role.is_joined, watches=self._mode != "TCC")
+        self._tables: Tables = Tables(self._scope) if role.outer is None else role.outer._tables
+        self._scope.tables = self._tables
         self._has_children = False
         self._unvoted: dict[object, str] = {}  # the children that the commit needs, each with the error of its absence
         self._escape = ""  # why a rollback may not undo everything
@@ -246,13 +254,29 @@ class BaseTransaction:
             if execution.declaration.function.is_async or execution.call is None or execution.call.xid != self.xid:
                 return
             try:
-                await execution.finish(op)
+                await execution.finish(op, time.monotonic() + CALLBACK_SECONDS)
             except Exception as error:
                 log.warning("a %s of %r is left to the cluster: %s", op, self.xid, type(error).__name__)
                 return
 
     def _accept_vote(self, child: object) -> None:
-        del self._unvoted[child]
+        self._unvoted.pop(child, None)
+
+    def _list_unvoted(self) -> list[object]:
+        return list(self._unvoted.copy())
+
+    async def _bar_child(self, xid: str) -> bool:
+        """Prove that the request with this xid has left neither a step nor a vote, so that it can be repeated."""
+        try:
+            await self._post_registration(xid=self.xid, incarnation=self._incarnation or None, branch=xid)
+        except Error as error:
+            if error.code != "UPGRADE_PENDING":  # then there are no steps
+                return False
+        try:
+            state = await fetch_state(self._transport, xid)
+        except Error as error:
+            return error.code == "TXN_NOT_FOUND"
+        return state.status in ("ROLLING_BACK", "ROLLED_BACK") and not state.outcome
 
     def _fail(self, reason: str) -> Error:
         """Prevent the commit, even if the application catches the returned error."""
@@ -321,17 +345,29 @@ class BaseTransaction:
         if failure := self._scope.failure or next(iter(self._unvoted.copy().values()), ""):
             raise Error("CONFLICT", failure)
 
-    async def _vote(self) -> None:
+    async def _check_tables(self, resource: str, local: Local, is_nested: bool) -> None:
+        """The cluster may roll an XA branch back, and does not learn what has stayed."""
+        if local.database.HAS_SETTINGS or not (is_nested or is_new_call_stack()):
+            return
+        if await local.database.has_irreversible_writes():
+            warn_once(f"a table at {resource} has no transactions, so no rollback undoes its changes: use InnoDB")
+            self._scope.tolerate_write(KEPT.format(resource))
+
+    async def _vote(self, is_nested: bool) -> None:
         self._check_failures()
         if self._incomplete:
             raise Error("CONFLICT", "a join or registration failed inside the block")
         for markers in self._scope.markers[-1]:
             await markers.check()
+        if len(self._members) > 1:
+            check_hidden_cursors([local.handle for _, _, local in self._members])
         for _, resource, local in self._members:
             await local.database.verify()
             await check_access(self._transport, resource, local.database)
             if self._mode == "AT":
                 await local.check_at()
+            else:
+                await self._check_tables(resource, local, is_nested)
         check_losses(self._scope)
         for branch, _, local in self._members:
             if self._mode == "AT":
@@ -401,7 +437,7 @@ class BaseTransaction:
             for _, resource, local in self._members:
                 await local.rollback()
                 if local.database.has_kept_writes:
-                    self._scope.tolerate_write(f"a table at {resource} has no transactions, and has kept its changes")
+                    self._scope.tolerate_write(KEPT.format(resource))
         finally:
             await self._release()
         # Only the type: the text of an exception may contain business data.  Only XA has undone its work by now.
@@ -499,7 +535,7 @@ async def run_global(
                         is_flushed = True
                     finally:
                         tx._check_escape(is_flushed)
-                    await tx._vote()
+                    await tx._vote(is_nested)
                 except BaseException as error:
                     await tx._roll_back(error, wait)
                     if f'"{NO_COMMIT}"' in str(error):  # PostgreSQL quotes the fence as an unknown parameter
@@ -569,8 +605,8 @@ class AsyncTransaction(BaseTransaction):
             await local.database.enter_at(registered["preparedId"])
             local.parent = self._make_call(registered["branch"], "try")
         await local.database.mark()
-        local.markers = Markers(local.database, local.owner, resource, self._guard_table, self)
-        self._scope.markers[-1].append(local.markers)
+        local.markers = Markers(local.database, local.owner, resource, self._guard_table, self._scope)
+        self._tables.watch(local, resource)
         local.is_working = True
         self._incomplete -= 1
 

@@ -1,9 +1,10 @@
 """Django views as participants, and as part of a calling service's transaction."""
 
+import contextlib
 import functools
 import importlib
 import inspect
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, TypeVar, cast
 
 from asgiref.sync import iscoroutinefunction, markcoroutinefunction
@@ -22,9 +23,10 @@ from ._django_hooks import replace_method
 from ._handler import FinalResponse, Handler, wrap_view
 from ._joined import JoinedRequest, Stack, record_exception
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths, read_keys
-from ._scope import Scope, background, current, enter_scope
+from ._scope import Scope, Surroundings, background, current, enter_scope
 from ._step_databases import DjangoAlias
 from ._steps import PATH, Steps
+from ._unseen_writes import check_policy
 
 __all__ = ["JoinMiddleware", "participant", "read_request", "saga_step", "tcc_step"]
 
@@ -68,15 +70,29 @@ def _check_response(request: HttpRequest, response: Any) -> Any:
     if (final := request.META.get(FinalResponse.KEY)) and final.must_fail(*_describe_response(response)):
         response.status_code = 500
         response[REFUSAL_HEADER] = final.REFUSAL
+    if "HTTP_ASSENT_TRANSACTION" in request.META:  # close() sends the signal request_finished
+        is_strict = bool(getattr(settings, "ASSENT_STRICT", False))
+        response.close = _watch_surroundings(request, is_strict)(response.close)
     return response
 
 
+@contextlib.contextmanager
+def _watch_surroundings(request: HttpRequest, is_strict: bool = False) -> Iterator[None]:
+    if "HTTP_ASSENT_TRANSACTION" not in request.META:
+        yield
+        return
+    with contextlib.closing(Surroundings(is_strict)) as scope, enter_scope(scope):
+        yield
+
+
 def _get_response(original: Callable[..., Any], handler: Any, request: HttpRequest) -> Any:
-    return _check_response(request, original(handler, request))
+    with _watch_surroundings(request):
+        return _check_response(request, original(handler, request))
 
 
 async def _get_response_async(original: Callable[..., Any], handler: Any, request: HttpRequest) -> Any:
-    return _check_response(request, await original(handler, request))
+    with _watch_surroundings(request):
+        return _check_response(request, await original(handler, request))
 
 
 def _process_exception(original: Callable[..., Any], handler: Any, exception: Exception, request: HttpRequest) -> Any:
@@ -184,6 +200,7 @@ class JoinMiddleware:
     ASSENT_PROPAGATION_KEY are optional, and replace the environment variables.  ASSENT_REQUIRED lists the paths that
     refuse a request without a transaction.  ASSENT_STRICT refuses a write by a thread that lacks the request's context.
     ASSENT_STEPS lists the modules that declare steps, whose callbacks it serves at ASSENT_SERVICE_URL.
+    ASSENT_UNSEEN_WRITES is "warn", "refuse" or "allow", for a table that another request has changed.
     """
 
     def __init__(self, get_response: Callable[[HttpRequest], Any]) -> None:
@@ -198,6 +215,10 @@ class JoinMiddleware:
             raise ImproperlyConfigured('ASSENT_DATABASES must map resources to aliases, as in {"bank": "default"}')
         self._aliases = aliases
         self._is_strict = bool(getattr(settings, "ASSENT_STRICT", False))
+        try:
+            self._unseen_writes = check_policy(getattr(settings, "ASSENT_UNSEEN_WRITES", "warn"))
+        except ValueError as error:
+            raise ImproperlyConfigured(f"ASSENT_UNSEEN_WRITES: {error}") from None
         try:
             self._required = RequiredPaths(getattr(settings, "ASSENT_REQUIRED", None))
         except ValueError as error:
@@ -230,7 +251,9 @@ class JoinMiddleware:
         return self._get_response(request)
 
     def _serve_joined(self, request: HttpRequest) -> Any:
-        joined = JoinedRequest(self._client, self._keys, _convert_request(request, b""), self._is_strict)
+        joined = JoinedRequest(
+            self._client, self._keys, _convert_request(request, b""), self._unseen_writes, self._is_strict
+        )
         try:
             run(joined.begin(self._join, self._steps is not None and not self._aliases))
             try:
@@ -240,7 +263,7 @@ class JoinMiddleware:
             except BaseException as error:
                 run(joined.roll_back(error))
                 raise
-            run(joined.finish(response.status_code))
+            run(joined.finish(response.status_code, response.get("Location", "")))
         except Refused as refusal:  # Django has turned those of the view into responses
             response = _refuse(str(refusal), refusal.status)
         for name, value in joined.headers.items():

@@ -1,17 +1,27 @@
 """Requests to other services whose work commits or rolls back with the caller's transaction."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, TypeVar
 
 import httpx
 
 from ._blocking import run
-from ._outgoing import Services
+from ._outgoing import Message, ServiceCall, Services
 from ._propagation import Key
 
 __all__ = ["intercept"]
 
 C = TypeVar("C", httpx.Client, httpx.AsyncClient)
+
+# Redirects and authentication flows send each of their requests with this method.
+_SEND_ONE = "_send_single_request"
+if not hasattr(httpx.Client, _SEND_ONE) or not hasattr(httpx.AsyncClient, _SEND_ONE):
+    raise ImportError(f"assent does not support httpx {httpx.__version__}: Client.{_SEND_ONE} is missing")
+
+
+def _describe(request: httpx.Request) -> Message:
+    body = b"".join(request.stream) if isinstance(request.stream, httpx.ByteStream) else request.stream
+    return Message(request.method, request.url, request.headers, body)
 
 
 def intercept(client: C, services: Sequence[str] | str | None = None, *, key: Key | None = None) -> C:
@@ -21,28 +31,32 @@ def intercept(client: C, services: Sequence[str] | str | None = None, *, key: Ke
     key       the secret that the services share; by default ASSENT_PROPAGATION_KEY
     """
     listed = Services(client, services or [client.base_url], key)
-    forward: Any = client.send
 
-    # A redirect would take the header to another host.
-    def send(request: httpx.Request, **options: Any) -> Any:
-        if (call := run(listed.begin_call(request.method, request.url, request.headers))) is None:
-            return forward(request, **options)
-        with call:
-            response = forward(request, **options | {"follow_redirects": False})
-        if error := run(call.check(response.status_code, response.headers)):
-            response.close()
-            raise error
-        return response
+    def wrap(forward: Any, begin: Callable[[Message], Coroutine[Any, Any, ServiceCall | None]]) -> Any:
+        def send(request: httpx.Request, **options: Any) -> Any:
+            if (call := run(begin(_describe(request)))) is None:
+                return forward(request, **options)
+            with call:
+                response = forward(request, **options)
+                error = run(call.check(response.status_code, response.headers))
+            if error:
+                response.close()
+                raise error
+            return response
 
-    async def send_async(request: httpx.Request, **options: Any) -> Any:
-        if (call := await listed.begin_call(request.method, request.url, request.headers)) is None:
-            return await forward(request, **options)
-        with call:
-            response = await forward(request, **options | {"follow_redirects": False})
-        if error := await call.check(response.status_code, response.headers):
-            await response.aclose()
-            raise error
-        return response
+        async def send_async(request: httpx.Request, **options: Any) -> Any:
+            if (call := await begin(_describe(request))) is None:
+                return await forward(request, **options)
+            with call:
+                response = await forward(request, **options)
+                error = await call.check(response.status_code, response.headers)
+            if error:
+                await response.aclose()
+                raise error
+            return response
 
-    vars(client)["send"] = send_async if isinstance(client, httpx.AsyncClient) else send
+        return send_async if isinstance(client, httpx.AsyncClient) else send
+
+    for name, begin in ("send", listed.begin_call), (_SEND_ONE, listed.continue_call):
+        vars(client)[name] = wrap(getattr(client, name), begin)
     return client

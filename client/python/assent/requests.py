@@ -1,17 +1,48 @@
 """The same as `assent.httpx` for a session of the package `requests`."""
 
+import functools
 from collections.abc import Sequence
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
+import httpx
 import requests
 
 from ._blocking import run
-from ._outgoing import Services
+from ._outgoing import Message, ServiceCall, Services
 from ._propagation import Key
 
 __all__ = ["intercept"]
 
 S = TypeVar("S", bound=requests.Session)
+
+
+def _describe(request: Any) -> Message:
+    return Message(request.method, httpx.URL(request.url), request.headers, request.body)
+
+
+class _Adapter:
+    """Stands in for the `connection` of a response, with which an authentication hook repeats the request."""
+
+    def __init__(self, listed: Services, adapter: Any) -> None:
+        self._listed, self._adapter = listed, adapter
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._adapter, name)
+
+    def send(self, request: Any, *args: Any, **options: Any) -> Any:
+        if (call := run(self._listed.continue_call(_describe(request)))) is None:
+            return self._adapter.send(request, *args, **options)
+        with call:
+            return _check(self._listed, call, self._adapter.send(request, *args, **options))
+
+
+def _check(listed: Services, call: ServiceCall, response: Any, **_: object) -> requests.Response:
+    if not call.has_response:
+        if error := run(call.check(response.status_code, response.headers)):
+            response.close()
+            raise error
+        response.connection = _Adapter(listed, getattr(response, "connection", None))
+    return cast(requests.Response, response)
 
 
 def intercept(session: S, services: Sequence[str] | str, *, key: Key | None = None) -> S:
@@ -23,14 +54,13 @@ def intercept(session: S, services: Sequence[str] | str, *, key: Key | None = No
     listed, forward = Services(session, services, key), session.send
 
     def send(request: Any, **options: Any) -> requests.Response:
-        if (call := run(listed.begin_call(request.method, request.url, request.headers))) is None:
+        if (call := run(listed.begin_call(_describe(request)))) is None:
             return forward(request, **options)
-        with call:  # a redirect would take the header to another host
-            response = forward(request, **options | {"allow_redirects": False})
-        if error := run(call.check(response.status_code, response.headers)):
-            response.close()
-            raise error
-        return response
+        # This hook comes first, because the others and the redirects may send further requests.
+        hooks = [hook for hook in request.hooks["response"] if getattr(hook, "func", None) is not _check]
+        request.hooks = {**request.hooks, "response": [functools.partial(_check, listed, call), *hooks]}
+        with call:
+            return _check(listed, call, forward(request, **options))
 
     vars(session)["send"] = send
     return session

@@ -1,0 +1,127 @@
+"""Makes the connections that a joined request opens with `engine.connect()` or `engine.begin()` work in its branch.
+
+Each of their transactions is a session of the request, and thus a savepoint.  While another session is in the way, or
+in `outside()` and in other blocks, such a connection takes a connection of the pool like any other.
+This module replaces `Engine.connect` when it is imported.
+"""
+
+import contextlib
+import functools
+import sys
+from typing import Any
+
+from sqlalchemy import Connection, Engine
+from sqlalchemy.orm import Session
+
+from ._joined_sessions import Binding, find_binding
+from ._scope import warn_once
+from ._sqlalchemy import sessions
+from ._sqlalchemy_internals import LazyConnection
+
+SEPARATE = (
+    "a Connection is used while another session or Connection of its joined request is at work, so it does not see "
+    "the writes of that request: commit the other one first, or use assent.outside()"
+)
+
+
+class JoinedConnection(LazyConnection):
+    def __init__(self, engine: Engine, binding: Binding) -> None:
+        self._binding, self._shared = binding, binding.connections[engine]
+        self._session = Session(engine)
+        super().__init__(engine)
+
+    def _can_join(self) -> bool:
+        """Whether the next transaction is part of the request.  It fails if the connection is closed."""
+        if super().in_transaction() or self.closed or self in sessions or find_binding() is not self._binding:
+            return False
+        level = "isolation_level"
+        if self.get_execution_options().get(level) != self.engine.get_execution_options().get(level):
+            return False
+        if self._binding.is_free(self._shared):
+            return True
+        if self._binding.has_written(self._shared):
+            warn_once(SEPARATE)
+        return False
+
+    def _begin_separately(self) -> Any:
+        _ = self.connection  # connects, as the listeners of `begin` expect
+        return super().begin()
+
+    def _run(self, name: str, /, *args: Any, **options: Any) -> Any:
+        if self._session.in_transaction():
+            return getattr(self._session.connection(), name)(*args, **options)
+        if not self._can_join():
+            if not super().in_transaction():
+                self._begin_separately()
+            return getattr(super(), name)(*args, **options)
+        # After a query it gives the branch back, because the application may keep it open beside other sessions.
+        with self._binding.reserve(self._shared, self._session):
+            result = getattr(self._session.connection(), name)(*args, **options)
+            used = result.context.execution_options if hasattr(result, "context") else {}
+            is_read = getattr(result, "returns_rows", True) and not {"stream_results", "yield_per"} & used.keys()
+            if is_read and self._binding.is_idle(self._session, self._shared):
+                self._session.commit()
+        return result
+
+    def _merge_options(self, options: Any) -> dict[str, Any]:
+        return {**self.get_execution_options(), **(options or {})}
+
+    def execute(self, statement: Any, parameters: Any = None, *, execution_options: Any = None) -> Any:
+        return self._run("execute", statement, parameters, execution_options=self._merge_options(execution_options))
+
+    def scalar(self, statement: Any, parameters: Any = None, *, execution_options: Any = None) -> Any:
+        return self._run("scalar", statement, parameters, execution_options=self._merge_options(execution_options))
+
+    def exec_driver_sql(self, statement: str, parameters: Any = None, execution_options: Any = None) -> Any:
+        return self._run("exec_driver_sql", statement, parameters, self._merge_options(execution_options))
+
+    def begin(self) -> Any:
+        if not self._session.in_transaction() and not self._can_join():
+            return self._begin_separately()
+        with contextlib.ExitStack() as stack:
+            transaction = self._session.begin()
+            stack.callback(transaction.close)
+            self._session.connection()
+            stack.pop_all()
+        return transaction
+
+    def begin_nested(self) -> Any:
+        is_joined = self._session.in_transaction() or self._can_join()
+        return self._session.connection().begin_nested() if is_joined else super().begin_nested()
+
+    @property
+    def connection(self) -> Any:
+        return self._shared.connection if self._session.in_transaction() else super().connection
+
+    def in_transaction(self) -> bool:
+        return self._session.in_transaction() or super().in_transaction()
+
+    def get_transaction(self) -> Any:
+        return self._session.get_transaction() or super().get_transaction()
+
+    def commit(self) -> None:
+        self._session.commit() if self._session.in_transaction() else super().commit()
+
+    def rollback(self) -> None:
+        self._session.rollback() if self._session.in_transaction() else super().rollback()
+
+    def close(self) -> None:
+        try:
+            self._session.close()
+        finally:
+            super().close()
+
+
+open_connection = Engine.connect
+
+
+@functools.wraps(open_connection)
+def connect(engine: Engine) -> Connection:
+    binding, caller = find_binding(), sys._getframe().f_back  # in a greenlet, there is no caller
+    package = "" if caller is None else caller.f_globals.get("__package__")
+    if binding is None or engine not in binding.connections or package in (__package__, "sqlalchemy.orm"):
+        return open_connection(engine)
+    return JoinedConnection(engine, binding)
+
+
+Engine.connect = connect  # type: ignore[method-assign,assignment]

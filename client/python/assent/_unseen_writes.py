@@ -1,0 +1,192 @@
+"""Reports a statement that may miss a write, because a global transaction consists of several local ones.
+
+Each request or step is a separate transaction in the database, so it does not see that change.  The changed tables
+travel with the votes and the requests, as checksums.  Where a statement can reach tables that it does not name, the
+whole database counts as one table.
+"""
+
+import collections
+import re
+import time
+import zlib
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Literal, get_args
+
+from ._database import Database
+from ._savepoints import find_scope
+from ._scope import Block, warn_once
+from ._sql_text import strip_values
+
+if TYPE_CHECKING:
+    from ._local import Local
+
+Policy = Literal["warn", "refuse", "allow"]
+
+TABLES_HEADER = "Assent-Written-Tables"
+TABLES_MAX = 200
+ANY = "*"
+NAME = r"""(?:[`"]?[\w$]+[`"]?\.)*[`"]?([\w$]+)"""
+INSERT = re.compile(rf"\binsert\s+(?:ignore\s+)?into\s+{NAME}")
+WRITE = re.compile(
+    rf"\b(?:(?:insert|replace|merge)\s+(?:ignore\s+)?into|(?<!for )(?<!key )(?<!do )update|delete\s+from|copy)\s+{NAME}"
+)
+DATA_STATEMENT = re.compile(r"\b(?:select|insert|replace|merge|update|delete|call|copy)\b")
+OWN_STATEMENT = re.compile(r"\bassent_|\bpg_catalog\.")
+WORD = re.compile(r"[\w$]+")
+LOCKING_READ = re.compile(r"\bfor\s+(?:no\s+key\s+)?(?:update|share)\b|\block\s+in\s+share\b")
+INCREMENT = re.compile(r"""\b(\w+)[`"]?\s*=\s*\(*(?:[`"\w]+\.)?[`"]?\1\b""")
+ROUTINE_CALL = re.compile(r"^(?:call|do)\b|^select\s+(?:\*\s+from\s+)?(?!count\b|sum\b|max\b)[\w.]+\s*\(")
+UNLOCK = re.compile(r"\b(?:pg_advisory_unlock\w*|release_lock|release_all_locks)\s*\(")
+PREFIX_CHARACTERS = 4000  # only values follow
+INDIRECT_OBJECTS = """
+    select 1 from (select table_schema as s, table_name as n from information_schema.views
+        union all select routine_schema, routine_name from information_schema.routines
+        union all select trigger_schema, trigger_name from information_schema.triggers
+        union all select constraint_schema, constraint_name from information_schema.referential_constraints
+            where delete_rule in ('CASCADE', 'SET NULL')) as objects
+    where s = {} and left(n, 6) <> ? limit 1
+"""
+READS_MAX = 100
+UNSEEN = (
+    "a statement uses {}, which another request or branch of the same transaction has changed, and does not see that "
+    "change: do both in one request, or both in steps"
+)
+STALE = (
+    "a step has changed the table {} after the branch at {} had begun to read, and the branch may use the old rows: "
+    "call the step first, or read them again with a lock"
+)
+UNLOCKED = (
+    "a joined request releases an advisory lock, but its work commits only with the caller: use a lock that ends with "
+    "the transaction, such as pg_advisory_xact_lock() or SELECT FOR UPDATE"
+)
+SNAPSHOT = (
+    "the local transactions of a joined request share one snapshot at REPEATABLE READ, so a later one does not see "
+    "what others have committed meanwhile: set the isolation level of the engine or alias to READ COMMITTED"
+)
+DECLARATION = (
+    '.  If that is harmless, run it in assent.outside(), or set unseen_writes or ASSENT_UNSEEN_WRITES to "allow"'
+)
+
+# By resource: whether it has views, routines, triggers or cascades.
+is_indirect: dict[str, bool] = {}
+
+
+def check_policy(policy: object) -> Policy:
+    for known in get_args(Policy):
+        if policy == known:
+            return known  # type: ignore[no-any-return]
+    raise ValueError(f'the setting for unseen writes must be "warn", "refuse" or "allow", not {policy!r}')
+
+
+def hash_table(resource: str, table: str) -> str:
+    return format(zlib.crc32(f"{resource}/{table}".encode(errors="replace")), "08x")
+
+
+class Tables:
+    """What a request, a step or the outermost block knows of the transaction's writes."""
+
+    def __init__(self, block: Block, enclosing: "Tables | None" = None) -> None:
+        """A step does not see the writes of the `enclosing` block either."""
+        self.policy: Policy = "warn" if enclosing is None else enclosing.policy
+        self._block = block
+        self._unseen: set[str] = set() if enclosing is None else enclosing._list_hashes()
+        self._written: set[tuple[str, str]] = set()
+        self._usages: list[TableUsage] = []
+        self._indirect: set[str] = set()  # the resources at which any statement may write any table
+
+    def add_unseen(self, header: str | None) -> None:
+        self._unseen.update(re.findall(r"[0-9a-f]{8}|\*", header or ""))
+
+    def _list_hashes(self) -> set[str]:
+        return self._unseen | {hash_table(*table) for table in self._written.copy()}
+
+    def format_header(self) -> dict[str, str]:
+        hashes = self._list_hashes()
+        return {TABLES_HEADER: ",".join(sorted(hashes)) if len(hashes) <= TABLES_MAX else ANY} if hashes else {}
+
+    async def inspect(self, resource: str, database: Database) -> None:
+        """Call it before the handler of a request that may change data."""
+        if resource not in is_indirect:
+            sql = INDIRECT_OBJECTS.format("current_schema()" if database.HAS_SETTINGS else "database()")
+            is_indirect[resource] = await database.execute(sql, "assent") is not None
+        if is_indirect[resource]:
+            self._indirect.add(resource)
+
+    def watch(self, local: "Local", *resource: str) -> None:
+        """Follow the statements of a branch at `resource`, or of a step."""
+        assert local.markers is not None
+        local.usage = usage = TableUsage(self, (*resource, local.name_database()), local.has_snapshot())
+        local.markers.observe = usage.observe
+        self._usages.append(usage)
+
+    def note_commit(self, step: "Tables") -> None:
+        """A step within this block has committed."""
+        for usage in self._usages:
+            usage.note_commit({table for name, table in step._written if name == usage.names[-1]})
+
+    def report(self, message: str) -> None:
+        if self.policy == "refuse":
+            self._block.suspect(message + DECLARATION, is_certain=True)
+        elif self.policy == "warn":
+            warn_once(message + DECLARATION)
+
+
+class TableUsage:
+    """The statements of one connection."""
+
+    def __init__(self, tables: Tables, names: Sequence[str], has_snapshot: bool) -> None:
+        """Of the database's names, the first is the most exact.  A snapshot hides the commits after the first read."""
+        self.names = names
+        self.has_named_write = False
+        self.has_unnamed_write = False  # it has called a routine
+        self.overwrite: tuple[str, float] | None = (
+            None  # the table that the running statement overwrites, and since when
+        )
+        self._tables, self._has_snapshot = tables, has_snapshot
+        self._reads: collections.deque[str] = collections.deque(maxlen=READS_MAX)  # without a lock
+        self._stale: dict[str, bool] = {}  # the tables that a step has changed, with whether they were read before
+
+    def _has_read(self, table: str) -> bool:
+        return any(table in text and table in WORD.findall(text) for text in self._reads.copy())
+
+    def note_commit(self, written: set[str]) -> None:
+        for table in written if self._reads else ():
+            self._stale[table] = self._has_read(table)
+
+    def observe(self, sql: str) -> None:
+        """The application is about to run `sql`."""
+        tables, resource = self._tables, self.names[0]
+        is_exact = tables._unseen or tables._indirect or self._stale
+        text = (strip_values(sql) if is_exact else sql[:PREFIX_CHARACTERS]).lower().lstrip()
+        if not DATA_STATEMENT.search(text):
+            return
+        written = {table for table in WRITE.findall(text) if not table.startswith("assent_")}
+        if not written and OWN_STATEMENT.search(text):
+            return
+        self.has_named_write |= bool(written)
+        self.has_unnamed_write |= not written and ROUTINE_CALL.search(text) is not None
+        if resource in tables._indirect or text.startswith("call "):
+            written.add(ANY)
+        tables._written.update((name, table) for name in self.names for table in written)
+        if find_scope() is None:
+            return
+        if not written - {ANY} and "from" in text and not LOCKING_READ.search(text):
+            self._reads.append(text)
+        target = WRITE.match(text) if text.startswith("update") and not INCREMENT.search(text) else None
+        overwritten = target[1] if target is not None and self._reads and self._has_read(target[1]) else None
+        self.overwrite = (overwritten, time.monotonic()) if overwritten else None
+        if tables._unseen or self._stale:
+            self._check(INSERT.sub(" ", text), overwritten)
+        if tables._block.is_joined and tables._block.step is None and UNLOCK.search(text):
+            tables.report(UNLOCKED)
+
+    def _check(self, text: str, overwritten: str | None) -> None:
+        resource, unseen, words = self.names[0], self._tables._unseen, sorted(set(WORD.findall(text)))
+        if table := next((word for word in words if hash_table(resource, word) in unseen), None):
+            self._tables.report(UNSEEN.format(f"the table {table} at {resource}"))
+        elif {ANY, hash_table(resource, ANY)} & unseen and DATA_STATEMENT.search(text):
+            self._tables.report(UNSEEN.format(f"the database {resource}"))
+        is_snapshot_read = self._has_snapshot and text.startswith(("select", "with")) and not LOCKING_READ.search(text)
+        for table, was_read in self._stale.copy().items():
+            if (is_snapshot_read and table in words) or (was_read and table == overwritten):
+                self._tables.report(STALE.format(table, resource))

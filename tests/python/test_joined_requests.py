@@ -1,0 +1,428 @@
+"""Redirects, repetitions after a 401, connections of SQLAlchemy Core, and what a joined request cannot see or undo."""
+import asyncio
+import concurrent.futures
+import contextlib
+import functools
+import secrets
+import zlib
+
+import django.conf
+import django.core.signals
+import django.db
+import httpx
+import pytest
+import requests
+import requests.auth
+import servers
+import sqlalchemy
+import test_propagation
+from django.db import connections
+from processes import until
+from sqlalchemy import orm
+from sqlalchemy.ext.asyncio import AsyncSession
+from stacks import Account, DjangoAccount, enter, expect_report, resolve
+from test_propagation import HEADER, KEY, create_http, for_services
+from test_scope import READ, UPDATE
+from test_stacks import admin, mysql_resource  # noqa: F401
+
+import assent
+import assent.fastapi
+import assent.requests
+from assent import _joined, _lock_waits, _scope, _unseen_writes
+from assent._blocking import run
+
+caller, client, service = test_propagation.caller, test_propagation.client, test_propagation.service
+CHALLENGE = {"WWW-Authenticate": 'Digest realm="bank", nonce="1", qop="auth"'}
+
+
+@pytest.fixture(params=["httpx", "requests"])
+def http(request, service):
+    if request.param == "httpx":
+        http = create_http(service.url, follow_redirects=True)
+    else:
+        http = assent.requests.intercept(requests.Session(), service.url, key=KEY)
+        http.trust_env = False
+    with http:
+        yield http
+
+
+def respond_in_turn(service, *responses):
+    turns = iter(responses)
+    service.then = lambda _: next(turns, None)
+
+
+@for_services("fastapi-asyncpg", "django-wsgi")
+def test_a_redirected_or_challenged_request_runs_once(caller, service, http):
+    """The first attempt has written, and is rolled back."""
+    url = f"{service.url}/credit?id={caller.account}&amount=25"
+    digest = (httpx.DigestAuth if isinstance(http, httpx.Client) else requests.auth.HTTPDigestAuth)("user", "password")
+    for status, headers, options in [(307, {"Location": url}, {}), (308, {"Location": url}, {}),
+                                     (401, CHALLENGE, {"auth": digest})]:
+        respond_in_turn(service, service.respond(status, **headers))
+        with caller.debit():
+            assert http.post(url, json=[1], **options).status_code == 200
+    assert (caller.read_balances(), service.calls) == ((25, 175), 6)
+    respond_in_turn(service, service.respond(401))
+    with pytest.raises(assent.Error, match="401, and was not repeated"), caller.debit():
+        assert [http.post(url, json=[body]).status_code for body in (1, 2)] == [401, 200]
+    until(lambda: not service.server.list_prepared(), "the service has rolled back")
+    respond_in_turn(service, service.respond(401))
+    with caller.debit():
+        assert [http.post(url, json=[1]).status_code for _ in range(2)] == [401, 200]
+    assert caller.read_balances() == (0, 200)
+
+
+@for_services("fastapi-psycopg", "django-asgi")
+def test_a_redirect_commits_only_after_work(caller, service, http, caplog):
+    url, hook = f"{service.url}/credit?id={caller.account}&amount=25", f"{service.url}/hook"
+    for target, status, location in (hook, 302, hook), (hook, 303, hook), (url, 301, hook), (url, 302, f"{hook}?next={url}"):
+        respond_in_turn(service, service.respond(status, Location=location))
+        with pytest.raises(assent.Error, match=f"{status}, and was not repeated"), caller.debit():
+            assert http.post(target).status_code == 200  # as a GET
+        caller.check_rollback()
+    for status in 302, 303:
+        respond_in_turn(service, service.respond(status, Location=hook))
+        with expect_report("logged" * (status == 302), "responds with 302", caplog), caller.debit():
+            assert http.post(url).status_code == 200
+    respond_in_turn(service, service.respond(301, Location=hook))
+    with caller.debit():
+        assert http.get(hook).status_code == 200
+    assert caller.read_balances() == (25, 150)
+
+
+@for_services("fastapi-asyncpg")
+def test_an_async_client_follows_the_frameworks_redirect_and_fetches_a_token(caller, service, assent_node):
+    class Token(httpx.Auth):
+        def auth_flow(self, request):
+            yield request
+            token = yield httpx.Request("POST", f"{service.url}/hook")
+            assert HEADER not in token.request.headers
+            yield request
+
+    async def main():
+        async with assent.AsyncClient(assent_node.url, namespace="shop") as client, \
+                create_http(service.url, kind=httpx.AsyncClient, follow_redirects=True) as http, client.transaction(wait=90):
+            assert (await caller.credit(http=http, path="/credit/", auth=Token())).status_code == 200
+
+    respond_in_turn(service, service.respond(401))
+    asyncio.run(main())
+    assert (caller.read_balances(), service.calls) == ((100, 125), 3)
+
+
+@pytest.mark.parametrize("trace", ["step", "vote"])
+def test_a_request_that_has_left_work_is_not_repeated(client, trace):
+    def respond(request):
+        xid = request.headers[HEADER][4:39]
+        if trace == "step":
+            client.request("POST", "transaction/step", {"xid": tx.xid, "branch": xid})
+        else:
+            client.request("POST", "transaction/begin", {"mode": "XA", "xid": xid, "parent": tx.xid})
+            client.request("POST", "transaction/commit", {"xid": xid, "prepared": True})
+        return httpx.Response(307, headers={"Location": "/other"})
+
+    with create_http("http://bank", transport=httpx.MockTransport(respond), follow_redirects=True) as http:
+        with pytest.raises(assent.Error, match="307 after it had begun its work"), client.transaction() as tx:
+            http.post("/")
+
+
+@for_services("fastapi-psycopg", "fastapi-asyncpg", "fastapi-pymysql")
+def test_connections_of_core_are_part_of_the_request(caller, service, caplog):
+    engine, is_async = service.engine, service.engine.dialect.is_async
+    read, update = (sqlalchemy.text(sql.format(caller.account)) for sql in (READ, UPDATE))
+    open_session = AsyncSession if is_async else orm.Session
+
+    async def work():
+        async with enter(engine.begin()) as connection:
+            before = await resolve(connection.scalar(read))
+            await resolve(connection.execute(update))
+            with contextlib.suppress(KeyError):
+                async with enter(connection.begin_nested()):
+                    await resolve(connection.execute(update))
+                    raise KeyError
+        with contextlib.suppress(sqlalchemy.exc.DBAPIError):
+            async with enter(engine.begin()) as connection:
+                await resolve(connection.execute(update))
+                await resolve(connection.exec_driver_sql("select missing"))
+        async with enter(engine.connect()) as connection, enter(open_session(engine)) as session:
+            for end in connection.rollback, connection.commit:
+                assert (await resolve(connection.execute(read))).scalar() == before + 1
+                await resolve(connection.execute(update))
+                await resolve(end())
+            assert await resolve(connection.scalar(read)) == before + 2
+            (await resolve(session.get(Account, caller.account))).balance += 1
+            await resolve(session.flush())
+            assert await resolve(connection.scalar(read)) == before  # with a warning
+            await resolve(connection.rollback())
+            await resolve(session.commit())
+            if is_async:
+                assert await asyncio.gather(connection.scalar(read), session.scalar(read)) == [before + 3] * 2
+        async with enter(engine.begin()) as connection, enter(open_session(connection)) as session:
+            (await resolve(session.get(Account, caller.account))).balance += 1
+            await resolve(session.commit())
+        with assent.outside():
+            async with enter(engine.begin()) as connection:
+                await resolve(connection.execute(sqlalchemy.insert(Account).values(id=secrets.token_hex(8), balance=0)))
+
+    service.then = lambda _: work() if is_async else run(work())
+    with expect_report("logged", "a Connection is used while", caplog), pytest.raises(KeyError), caller.debit():
+        assert caller.http.post("/hook").status_code == 200
+        raise KeyError
+    caller.check_rollback()
+    with caller.debit():
+        caller.http.post("/hook")
+    assert caller.read_balances() == (75, 104) and "was closed" not in caplog.text
+
+
+@for_services("fastapi-psycopg", "django-wsgi")
+def test_a_table_that_an_earlier_request_has_changed(caller, service, monkeypatch, caplog):
+    def execute(_):
+        with contextlib.ExitStack() as stack:
+            run_sql = (stack.enter_context(service.engine.begin()).exec_driver_sql if service.engine else
+                       connections["joined"].cursor().execute)
+            with assent.outside() if "declared" in statement else contextlib.nullcontext():
+                run_sql(statement)
+
+    def create(*arguments):
+        original(*arguments[:-2], policy, False)
+
+    service.server.run("create table if not exists entry (account_id varchar(64))")
+    service.then, original, insert = execute, _joined.JoinedRequest.__init__, "insert into entry values ('account')"
+    monkeypatch.setattr(_joined.JoinedRequest, "__init__", create)
+    for first, second, policy, is_indirect, report in [
+            (insert, "select count(*) from entry", "warn", False, "logged"),
+            (insert, "delete from entry where account_id is null and 1 = 0", "refuse", False, "refused"),
+            (insert, "select count(*) from entry", "allow", False, ""),
+            (insert, "select count(*) as declared from entry", "refuse", False, ""),
+            (insert, insert, "refuse", False, ""), (insert, "select 'entry' from account", "refuse", False, ""),
+            ("select 1 from entry", "select 1 from entry", "refuse", False, ""),
+            (insert, "select 1 from account", "warn", True, "logged")]:
+        monkeypatch.setitem(_unseen_writes.is_indirect, service.server.name, is_indirect)
+        with expect_report(report, "does not see that change", caplog), caller.client.transaction(wait=90):
+            for statement in first, second:
+                caller.http.post("/hook")
+    name = service.server.name
+    assert caller.sent[-1].headers["Assent-Written-Tables"].count(f"{zlib.crc32(f'{name}/entry'.encode()):08x}") == 1
+    del _unseen_writes.is_indirect[name]
+    service.server.run("create or replace view entries as select * from entry")
+    with contextlib.closing(service.server.connect()) as connection:
+        for statement, own in (insert, "select 1 from entries"), ("select 1 from entry", insert):  # the caller shares it
+            with expect_report("logged", "does not see that change", caplog), caller.client.transaction(wait=90) as tx:
+                tx.join(name, connection)
+                actions = [lambda: caller.http.post("/hook"), lambda: servers.execute(connection, own)]
+                for action in actions[::1 if statement == insert else -1]:
+                    action()
+    with pytest.raises(ValueError, match="must be"):
+        assent.fastapi.JoinMiddleware(None, engines={}, client=caller.client, key=KEY, unseen_writes=True)
+
+
+def test_a_step_that_uses_a_table_of_its_callers_branch(client, resources, caplog):
+    def count(connection, table: str):
+        servers.execute(connection, f"select count(*) from {table}")
+
+    for server in resources:
+        server.run("create table if not exists entry (account_id varchar(64))")
+        steps = assent.Steps(functools.partial(server.connect), url="http://127.0.0.1:1", key=KEY)
+        step = steps.saga_step(compensate=count)(count)
+        with contextlib.closing(server.connect()) as connection:
+            for table, report in ("entry", "logged"), ("account", ""):
+                with expect_report(report, "does not see that change", caplog), client.transaction() as tx:
+                    tx.join(server.name, connection)
+                    servers.execute(connection, "insert into entry values ('')")
+                    step(table)
+
+
+@for_services("fastapi-psycopg", "django-wsgi", "django-asgi")
+def test_a_write_around_the_requests_transaction(caller, service, monkeypatch, caplog):
+    def write(**_):
+        try:
+            with context():
+                if service.engine:
+                    with service.engine.begin() as connection:
+                        connection.execute(sqlalchemy.insert(Account).values(id=name, balance=0))
+                else:
+                    DjangoAccount.objects.using("joined").create(id=name, balance=0)
+        except assent.Error:
+            pass
+        finally:
+            done.append(name)
+
+    rows = [("before", contextlib.nullcontext, False, "logged"), ("before", assent.outside, False, "")]
+    if not service.engine:
+        rows += [("after", contextlib.nullcontext, False, "logged"), ("after", contextlib.nullcontext, True, "logged"),
+                 ("after", assent.outside, True, "")]
+    for when, context, is_strict, report in rows:
+        name, done = secrets.token_hex(8), []
+        monkeypatch.setattr(django.conf.settings, "ASSENT_STRICT", is_strict, raising=False)
+        service.before = write if when == "before" else int
+        if when == "after":
+            django.core.signals.request_finished.connect(write)
+        with expect_report(report, "before or after a joined request", caplog), caller.client.transaction(wait=90):
+            caller.credit(0)
+            until(lambda: done, "the write has been tried")
+        django.core.signals.request_finished.disconnect(write)
+        assert bool(service.server.run("select 1 from account where id = %s", [name])) != bool(is_strict and report)
+
+
+@for_services("django-wsgi")
+def test_a_table_without_transactions_flags_the_callers_rollback(caller, service, caplog):
+    def write(alias):
+        connections[alias].cursor().execute("insert into visit values (1)")
+
+    service.server.run("create table if not exists visit (n int) engine = MyISAM")
+    service.then = write
+    with expect_report("logged", "has no transactions", caplog), pytest.raises(KeyError), caller.debit():
+        assert caller.credit().status_code == 200
+        raise KeyError
+    caller.check_rollback(outcome="HEURISTIC")
+
+
+@pytest.mark.parametrize("server", ["mariadb", "mysql"])
+def test_a_table_without_transactions_causes_a_warning_before_any_rollback(request, client, server, caplog):
+    request.getfixturevalue("resources" if server == "mariadb" else "mysql_resource")
+    database = request.getfixturevalue(server)
+    database.run("create table if not exists visit (n int) engine = MyISAM")
+    with contextlib.closing(database.connect()) as connection:
+        for sql, report in ("select * from visit", ""), ("insert into visit values (1)", "logged"):
+            _scope.call_stacks.clear()
+            with expect_report(report, "has no transactions", caplog), client.transaction() as tx:
+                tx.join(server, connection)
+                servers.execute(connection, sql)
+
+
+def run_locally(service, *transactions):
+    """The handler runs each list of statements in a transaction, and keeps their first rows in `service.found`."""
+    async def work():
+        for statements in transactions:
+            if service.engine is None:
+                with django.db.transaction.atomic("joined"), connections["joined"].cursor() as cursor:
+                    for sql in statements:
+                        cursor.execute(sql)
+                        found.append(cursor.description and cursor.fetchone())
+            else:
+                async with enter((AsyncSession if service.engine.dialect.is_async else orm.Session)(service.engine)) as session:
+                    for sql in statements:
+                        result = await resolve(session.execute(sqlalchemy.text(sql)))
+                        found.append(result.first() if result.returns_rows else None)
+                    await resolve(session.commit())
+
+    found = service.found = []
+    service.then = lambda _: work() if service.engine and service.engine.dialect.is_async else run(work())
+
+
+@pytest.fixture
+def no_atomic_requests(service, monkeypatch):
+    if service.engine is None:
+        monkeypatch.setitem(connections.settings["joined"], "ATOMIC_REQUESTS", False)
+
+
+@for_services("fastapi-psycopg", "fastapi-asyncpg", "django-asgi")
+def test_local_settings_end_with_the_applications_transaction(caller, service, no_atomic_requests):
+    show = "select current_setting('search_path'), current_setting('app.tenant', true)"
+    run_locally(service, ["SET LOCAL search_path = t2", "select set_config('app.tenant', 'acme', true)", show], [show],
+                ["set local search_path to t3"])
+    with caller.debit():
+        caller.http.post("/hook")
+    assert list(map(tuple, service.found[2:4])) == [("t2", "acme"), ('"$user", public', "")]
+
+
+@for_services("fastapi-psycopg")
+def test_a_session_gets_no_setting_of_another(caller, service):
+    def work(_):
+        with orm.Session(service.engine) as first:
+            first.connection(execution_options={"schema_translate_map": {None: "missing"}})
+            first.execute(sqlalchemy.text("set local app.tenant = 'first'"))
+            with orm.Session(service.engine) as second:
+                seen.extend([second.get(Account, caller.account).balance, second.scalar(show)])
+            seen.extend([first.scalar(show), first.connection().get_execution_options()["schema_translate_map"][None]])
+        with service.engine.connect() as connection:
+            connection.exec_driver_sql("select set_config('app.tenant', 'third', true)")
+            seen.extend([connection.scalar(show), connection.scalar(sqlalchemy.select(sqlalchemy.func.count(Account.id))) > 0])
+
+    service.then, seen, show = work, [], sqlalchemy.text("select current_setting('app.tenant')")
+    with caller.debit():
+        caller.http.post("/hook")
+    assert seen == [100, "", "first", "missing", "third", True]
+
+
+@for_services("django-asgi", "django-wsgi")
+def test_django_may_catch_the_error_of_an_insert_or_of_a_deferred_constraint(caller, service, no_atomic_requests):
+    def work(alias):
+        with pytest.raises(django.db.IntegrityError):
+            DjangoAccount.objects.using(alias).create(id=caller.account, balance=0)
+        if service.server.name == "postgresql":
+            with pytest.raises(django.db.IntegrityError), django.db.transaction.atomic(alias):
+                connections[alias].cursor().execute("insert into ticket values (1), (1)")
+        DjangoAccount.objects.using(alias).filter(id=caller.account).update(balance=125)
+
+    if service.server.name == "postgresql":
+        service.server.run("create table if not exists ticket (n int unique deferrable initially deferred)")
+    service.then = work
+    with caller.debit():
+        caller.http.post("/hook")
+    assert caller.read_balances() == (75, 125)
+
+
+@for_services("fastapi-psycopg", "fastapi-pymysql")
+def test_a_shared_snapshot_and_an_early_unlock_are_logged(caller, service, caplog):
+    read, is_mysql = READ.format(caller.account), service.server.name != "postgresql"
+    lock = ["select get_lock('a', 1)", "select release_lock('a')"] if is_mysql else [
+        "select pg_advisory_lock(1)", "select pg_advisory_unlock(1)"]
+    for transactions, message, report in [([[read, read]], "share one snapshot", ""), ([lock], "releases an advisory", "logged"),
+                                          ([[read], [read]], "share one snapshot", "logged" * is_mysql)]:
+        run_locally(service, *transactions)
+        with expect_report(report, message, caplog), caller.client.transaction():
+            caller.http.post("/hook")
+
+
+@for_services("fastapi-pymysql")
+def test_an_update_of_no_row_is_no_uncommitted_change(caller, service, caplog):
+    def work(_):
+        with orm.Session(service.engine) as session:
+            session.execute(sqlalchemy.text(UPDATE.format("missing")))
+
+    service.then = work
+    with expect_report("", "a session was closed", caplog), caller.client.transaction():
+        caller.http.post("/hook")
+
+
+@for_services("fastapi-psycopg", "fastapi-pymysql")
+def test_an_update_of_a_row_that_was_read_during_another_transactions_change(caller, service, caplog):
+    """As under a lock of the application, which ends with the first request."""
+    def order():
+        with contextlib.suppress(assent.Error), caller.client.transaction():  # MariaDB may refuse the update
+            caller.credit()
+
+    _lock_waits.reported.clear()
+    with expect_report("logged", "has read without a lock", caplog), concurrent.futures.ThreadPoolExecutor(1) as pool:
+        with caller.client.transaction(timeout_ms=600_000):
+            caller.credit()
+            with assent.outside():
+                second = pool.submit(order)
+            until(lambda: "has read without a lock" in caplog.text, "the wait is noticed")
+        second.result()
+
+
+def test_a_branch_that_may_overwrite_its_own_step(client, resources, caplog):
+    def credit(connection):
+        servers.execute(connection, UPDATE.format(account))
+
+    for server in resources:
+        server.run("insert into account values (%s, 0)", [account := secrets.token_hex(8)])
+        steps = assent.Steps(functools.partial(server.connect), url="http://127.0.0.1:1", key=KEY)
+        step, read = steps.saga_step(compensate=credit)(credit), READ.format(account).partition("/*")[0]
+        overwrite = "update account set balance = 5 where id = 'missing'"
+        for before, after, is_stale in [(read, overwrite, True), (read, read, server.name != "postgresql"),
+                                        ("select 1", read, False), (read, UPDATE.format('missing'), False)]:
+            with contextlib.closing(server.connect()) as connection:
+                with expect_report("logged" * is_stale, "may use the old rows", caplog), client.transaction() as tx:
+                    tx.join(server.name, connection)
+                    servers.execute(connection, before)
+                    step()
+                    servers.execute(connection, after)
+
+
+def test_a_block_is_entered_once(client):
+    with (block := client.transaction()):
+        pass
+    with pytest.raises(ValueError, match="only once"), block:
+        pass
