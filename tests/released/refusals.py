@@ -114,7 +114,7 @@ def run(cluster):
 
 def main():
     source, build, cache = sys.argv[1:]
-    old, cluster = old_program(source, cache, RELEASE, "-O0"), Cluster(build, 3)
+    old, cluster = old_program(source, cache, RELEASE), Cluster(build, 3)
     cluster.nodes[0].program = cluster.nodes[1].program = old
     with cluster:
         run(cluster)

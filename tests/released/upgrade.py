@@ -22,7 +22,7 @@ from processes import PATIENCE_S, until  # noqa: E402
 RELEASE = "1e1f2d0"
 
 
-def old_program(source, cache, release=RELEASE, optimize="-O1"):
+def old_program(source, cache, release=RELEASE):
     """assentd as it was released; built once."""
     program = os.path.join(cache, release, "out", "node", "assentd")
     if os.access(program, os.X_OK):
@@ -35,7 +35,7 @@ def old_program(source, cache, release=RELEASE, optimize="-O1"):
     os.makedirs(tree, exist_ok=True)
     archive = subprocess.run(["git", "-C", source, "archive", release], check=True, capture_output=True)
     subprocess.run(["tar", "-C", tree, "-x"], input=archive.stdout, check=True)
-    options = ["-DCMAKE_BUILD_TYPE=None", f"-DCMAKE_C_FLAGS={optimize} -w"]
+    options = ["-DCMAKE_BUILD_TYPE=None", "-DCMAKE_C_FLAGS=-O0 -w"]
     launcher = os.environ.get("CMAKE_C_COMPILER_LAUNCHER")
     if launcher:
         options.append(f"-DCMAKE_C_COMPILER_LAUNCHER={launcher}")
