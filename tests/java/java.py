@@ -12,6 +12,7 @@
 
 BUILD holds node/assentd.  CACHE keeps a Maven repository and the compiled tests.  Exit status 77: a program is missing."""
 import contextlib
+import fcntl
 import hashlib
 import os
 import re
@@ -58,8 +59,24 @@ def is_current(stamp, value):
     return stamp.exists() and stamp.read_text() == value
 
 
+@contextlib.contextmanager
+def lock_repository(cache):
+    with open(cache / "lock", "w", encoding="utf-8") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
 def compile_tests(cache, folder, boot=BOOT, project=HERE):
-    """Installs the jars if their sources have changed, and returns the class path of `project` with this Spring Boot."""
+    """Returns the class path of `project` with this Spring Boot.  It has copies of our jars, which another test may replace."""
+    with lock_repository(cache):
+        entries = build_class_path(cache, folder, boot, project).split(":")
+        jars = folder / "repository/assent"
+        jars.mkdir(parents=True)
+        return ":".join(shutil.copy(entry, jars) if "/repository/assent/" in entry else entry for entry in entries)
+
+
+def build_class_path(cache, folder, boot, project):
+    """Installs the jars and compiles the tests if their sources have changed."""
     if not is_current(cache / "installed", digest_library()):
         copy_library(folder / "library")
         subprocess.run(["mvn", "-B", "-q", "-f", folder / "library", "install"], check=True)
@@ -221,7 +238,8 @@ def run_tutorial(build, cache, folder, _):
     subprocess.run([SOURCES / "tests/python/environment.sh", build], check=True)
     environment = {**os.environ, "BANK_PASSWORD": PASSWORD, "JAVA_TOOL_OPTIONS": " ".join(QUICK_START),
                    "PIP_NO_INDEX": "1", "PIP_FIND_LINKS": f"{build}/python/wheels", "PIP_COMPILE": "0"}
-    with Servers(build, folder) as servers:
+    with lock_repository(cache), Servers(build, folder) as servers:
+        (cache / "installed").unlink(missing_ok=True)
         servers.start_databases()
         servers.start_cluster(1)
         replacements = {"/path/to/assent": origin.as_uri(), ":8080": f":{servers.cluster.nodes[0].ports['http']}",
@@ -235,7 +253,7 @@ def run_tutorial(build, cache, folder, _):
         replacements |= {"git clone -q": "true", "mvn -q -f assent/client/java install": "true",  # as the first page has done
                          "9003": str(free_ports(1)[0])}
         follow_page("steps-spring.md", servers, folder / "steps", replacements, environment)
-    (cache / "installed").write_text(digest_library())
+        (cache / "installed").write_text(digest_library())
 
 
 def main():

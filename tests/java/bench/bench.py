@@ -9,8 +9,8 @@ from servers import KEY, Servers
 
 OLD_COMMIT, OLD_VERSION = "48c24405", "0.3.0"
 ROUNDS, THREADS = 10, 16
-# On two cores, the JIT compilers compete with the load and take minutes.
-WARM_UP_FACTOR = 3
+# On two cores, the JIT compilers compete with the load and take minutes.  A warm-up ends when they are nearly idle.
+WARM_UP_FACTOR_MAX, WARM_UP_ROUND_S, IDLE_SHARE = 8, 5, 0.1
 # The title, the worker and load to measure, those to compare with, and the least ratio of their rates that is wanted.
 COMPARISONS = [
     ("TCC with two services' tries: steps / by hand", ("orders", "tcc-steps"), ("orders", "tcc-by-hand"), 0.85),
@@ -46,8 +46,10 @@ def measure(worker: "subprocess.Popen[str]", load: str, seconds: float) -> list[
 def compare(workers: "dict[str, subprocess.Popen[str]]", sides: list[tuple[str, str]], seconds: float) -> float:
     """Runs each side for `seconds` after a warm-up, prints its figures, and returns the ratio of the rates."""
     results: dict[tuple[str, str], list[list[int]]] = {side: [] for side in sides}
-    for worker, load in sides:
-        measure(workers[worker], load, WARM_UP_FACTOR * seconds)
+    for _ in range(max(1, round(WARM_UP_FACTOR_MAX * seconds / WARM_UP_ROUND_S))):
+        figures = [measure(workers[worker], load, min(seconds, WARM_UP_ROUND_S)) for worker, load in sides]
+        if all(each[-1] * 1e6 < IDLE_SHARE * each[1] for each in figures):
+            break
     for turn in range(ROUNDS):
         for worker, load in sides[::-1] if turn % 2 else sides:
             results[worker, load].append(measure(workers[worker], load, seconds / ROUNDS))

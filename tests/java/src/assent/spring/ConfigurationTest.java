@@ -13,11 +13,16 @@ import assent.test.World;
 import com.zaxxer.hikari.HikariDataSource;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.Proxy;
+import java.sql.Connection;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.function.Consumer;
 import javax.sql.DataSource;
+import org.hibernate.context.spi.CurrentTenantIdentifierResolver;
+import org.hibernate.engine.jdbc.connections.spi.MultiTenantConnectionProvider;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -165,11 +170,30 @@ class ConfigurationTest {
         }
     }
 
-    @Test
-    void aResourceLocalUnitWorksUnlessACommitWouldLoseItsChanges() throws Exception {
+    /** The interfaces differ between the versions of Hibernate. */
+    private static EntityManagerFactory createTenantUnit(DataSource source) {
+        InvocationHandler tenants = (self, method, args) -> switch (method.getName()) {
+            case "getAnyConnection", "getConnection" -> source.getConnection();
+            case "releaseAnyConnection", "releaseConnection" -> {
+                ((Connection) args[args.length - 1]).close();
+                yield null;
+            }
+            case "resolveCurrentTenantIdentifier" -> "acme";
+            default -> method.isDefault() ? InvocationHandler.invokeDefault(self, method, args)
+                    : method.getDeclaringClass() == Object.class ? method.invoke(source, args) : Boolean.FALSE;
+        };
+        Object both = Proxy.newProxyInstance(ConfigurationTest.class.getClassLoader(),
+                new Class<?>[] {MultiTenantConnectionProvider.class, CurrentTenantIdentifierResolver.class}, tenants);
+        return Transfers.createUnit(factory -> { },
+                Map.of("hibernate.multi_tenant_connection_provider", both, "hibernate.tenant_identifier_resolver", both));
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aResourceLocalUnitWorksUnlessACommitWouldLoseItsChanges(boolean hasTenants) throws Exception {
         try (ConfigurableApplicationContext context = describe("spring.datasource.password=" + World.PASSWORD).run();
-                EntityManagerFactory unit =
-                        Transfers.createUnit(factory -> factory.setDataSource(context.getBean(DataSource.class)), Map.of());
+                EntityManagerFactory unit = hasTenants ? createTenantUnit(context.getBean(DataSource.class))
+                        : Transfers.createUnit(factory -> factory.setDataSource(context.getBean(DataSource.class)), Map.of());
                 EntityManager older = unit.createEntityManager()) {
             EntityManager shared = SharedEntityManagerCreator.createSharedEntityManager(unit);
             TransactionTemplate jta = createTemplate(context);

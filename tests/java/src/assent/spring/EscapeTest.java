@@ -112,6 +112,14 @@ class EscapeTest {
         }
     }
 
+    /** Returns a query that adds 1 to the account. */
+    private String createFunction(String url) {
+        String update = "update account set balance = balance + 1 where id = " + account;
+        World.sql(url).execute("create function credit" + account + "() returns int " + (url.equals(POSTGRESQL)
+                ? "language sql as '" + update + " returning 1'" : "deterministic begin " + update + "; return 1; end"));
+        return "select credit" + account + "()";
+    }
+
     private static void assertRefused(String cause, Executable action) {
         Throwable found = assertThrows(RuntimeException.class, action);
         for (Throwable each = found; each != null; each = each.getCause()) {
@@ -239,17 +247,16 @@ class EscapeTest {
     @CsvSource({"true, false", "true, true", "false, false", "false, true"})
     void theServerReportsTheWriteOfAWorkersQuery(boolean postgresql, boolean refuses, CapturedOutput output) throws Exception {
         String url = postgresql ? POSTGRESQL : MARIADB;
-        String update = "update account set balance = balance + 1 where id = " + account;
-        String call = "select credit" + account + "()";
-        World.sql(url).execute("create function credit" + account + "() returns int " + (postgresql
-                ? "language sql as '" + update + " returning 1'" : "deterministic begin " + update + "; return 1; end"));
+        String call = createFunction(url);
         try (ConfigurableApplicationContext context =
                 start(addHikari(url, false, true), "assent.writing-threads=" + (refuses ? "none" : ""))) {
             for (String bean : List.of("own", postgresql ? "bank-a" : "bank-b")) {
                 DataSource source = context.getBean(bean, DataSource.class);
                 JdbcTemplate sql = new JdbcTemplate(source);
                 TransactionTemplate local = new TransactionTemplate(new JdbcTransactionManager(source));
-                for (Consumer<String> query : List.<Consumer<String>>of(sql::queryForList,
+                JdbcTemplate streaming = new JdbcTemplate(source);
+                streaming.setFetchSize(1);
+                for (Consumer<String> query : List.<Consumer<String>>of(sql::queryForList, streaming::queryForList,
                         text -> local.executeWithoutResult(status -> sql.queryForList(text)))) {
                     for (String text : List.of("select 1", call)) {
                         int start = output.getOut().length();
@@ -261,7 +268,47 @@ class EscapeTest {
                 }
             }
         }
-        assertEquals(refuses ? 0 : 4, World.balance(url, account));
+        assertEquals(refuses ? 0 : 6, World.balance(url, account));
+    }
+
+    @Test
+    void aQueryOfAWorkerThatIsNotCheckedCausesOneWarning(CapturedOutput output) {
+        try (ConfigurableApplicationContext context = start(c -> { })) {
+            JdbcTemplate sql = new JdbcTemplate(context.getBean("bank-b", DataSource.class));
+            for (String query : List.of("select 1", "select row_count()", "select row_count()")) {
+                run(context, () -> CompletableFuture.runAsync(() -> sql.queryForList(query), task -> new Thread(task).start())
+                        .join());
+                assertEquals(query.equals("select 1") ? 1 : 2, output.getAll().split("Not every query of worker").length);
+            }
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void aStrictTransactionRefusesAFunctionOnAConnectionWithoutAutoCommit(boolean postgresql) {
+        String url = postgresql ? POSTGRESQL : MARIADB;
+        String call = createFunction(url);
+        try (ConfigurableApplicationContext context = start(addHikari(url, false, false), "assent.strict=true")) {
+            JdbcTemplate own = new JdbcTemplate(context.getBean("own", DataSource.class));
+            run(context, () -> own.queryForList("select 1"));
+            assertRefused("bean 'own' commits by itself", () -> run(context, () -> own.queryForList(call)));
+        }
+        assertEquals(0, World.balance(url, account));
+    }
+
+    @Test
+    void aRollbackThatCannotVerifyAnUnwrappedConnectionCausesAWarning(CapturedOutput output) {
+        try (ConfigurableApplicationContext context = start(c -> { })) {
+            JdbcTemplate sql = new JdbcTemplate(context.getBean("bank-a", DataSource.class));
+            for (String text : List.of("select 1", "rollback; select 1", "select missing")) {
+                assertFalse(output.getAll().contains("an unwrapped connection"));
+                assertThrows(RuntimeException.class, () -> run(context, () -> sql.execute((StatementCallback<Object>) wrapped -> {
+                    wrapped.getConnection().unwrap(Connection.class).createStatement().execute(text);
+                    throw new ArithmeticException();
+                })));
+            }
+            assertTrue(output.getAll().contains("an unwrapped connection"));
+        }
     }
 
     @Test

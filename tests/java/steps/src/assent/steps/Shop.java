@@ -25,6 +25,7 @@ import org.aspectj.lang.annotation.Around;
 import org.aspectj.lang.annotation.Aspect;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
 import org.springframework.boot.web.servlet.FilterRegistrationBean;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Import;
@@ -40,7 +41,7 @@ import org.springframework.transaction.annotation.Isolation;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.web.bind.annotation.ExceptionHandler;
 import org.springframework.web.bind.annotation.PathVariable;
-import org.springframework.web.bind.annotation.PostMapping;
+import org.springframework.web.bind.annotation.RequestMapping;
 import org.springframework.web.bind.annotation.RestController;
 import org.springframework.web.client.RestTemplate;
 
@@ -144,6 +145,7 @@ class Shop {
     }
 
     @Bean
+    @ConditionalOnProperty(name = "shop.tenants", matchIfMissing = true)
     StepContext tenant() {
         return StepContext.of(TENANT);
     }
@@ -334,7 +336,7 @@ class Shop {
 
     @RestController
     static class Handler {
-        @PostMapping("/run/{script}")
+        @RequestMapping("/run/{script}")
         void handle(@PathVariable("script") int script) {
             runScript(script);
         }

@@ -229,6 +229,12 @@ class StepsTest {
                     (s, a, b) -> hideRefusedTask(s, a, () -> s.jdbc().queryForList("select credit(?)", b))),
             fails("such a task in a transaction", "changes data|has failed", "",
                     (s, a, b) -> hideRefusedTask(s, a, () -> s.run(true, () -> s.jdbc().queryForList("select credit(?)", b)))),
+            fails("such a task with a fetch size", "changes data|has failed", "", (s, a, b) -> hideRefusedTask(s, a, () -> {
+                JdbcTemplate streaming = new JdbcTemplate(s.jdbc().getDataSource());
+                streaming.setFetchSize(1);
+                s.run(true, () -> streaming.queryForList("select case when n = 2 then credit(?) end "
+                        + "from (select 1 n union all select 2) numbers", b));
+            })),
             fails("a task that hides the refusal", "changes data|has failed", "", (s, a, b) -> s.stock.runScripted(a, store(
                     () -> assertRefused("changes data", () -> runTask(s, () -> s.run(true,
                             () -> assertRefused("changes data", () -> s.jdbc().queryForList("select credit(?)", b)))))), 0)),
@@ -344,7 +350,7 @@ class StepsTest {
         }
     }
 
-    private static void assertRefused(String pattern, Executable action) {
+    static void assertRefused(String pattern, Executable action) {
         String found = Service.describe(assertThrows(Throwable.class, action));
         assertTrue(found.matches("(?s).*(" + pattern + ").*"), found);
     }
@@ -492,7 +498,7 @@ class StepsTest {
     }
 
     /** The first parameter of each warning that starts with this text. */
-    private static List<String> collectWarnings(String logger, String start, Code work) {
+    static List<String> collectWarnings(String logger, String start, Code work) {
         List<String> warnings = new CopyOnWriteArrayList<>();
         Logger log = Logger.getLogger(logger);
         Level level = log.getLevel();
@@ -621,9 +627,11 @@ class StepsTest {
             String database = resource.equals("bank-a") ? POSTGRESQL
                     : MARIADB + "&sessionVariables=innodb_snapshot_isolation=OFF";
             CLIENT.post("/resource/" + resource + "/test", Map.of());
-            try (Service s = new Service(database, new int[] {Service.findFreePort()},
+            try (Service s = new Service(database,
+                    IntStream.concat(IntStream.of(Service.findFreePort()), IntStream.of(ports)).toArray(),
                     "assent.datasource-resource=" + resource, "assent.steps.reviewed=take")) {
                 checkDoubts(s, resource.equals("bank-a"));
+                new UnseenWriteChecks(s, SERVICES.get(resource.equals("bank-a") ? 0 : 1)).run();
                 int account = openAccount(database);
                 int other = openAccount(database);
                 for (Way way : Way.values()) {
@@ -647,6 +655,27 @@ class StepsTest {
                 assertEquals(List.of(-10L, 1L), List.of(readBalance(database, account), readBalance(database, other)));
             }
         }));
+    }
+
+    @TestFactory
+    Stream<DynamicTest> aRequestMayBeRedirectedOrChallenged() {
+        return Stream.of(new RepetitionChecks(mixed, SERVICES.get(0), true), new RepetitionChecks(SERVICES.get(0), mixed, false))
+                .flatMap(RepetitionChecks::listTests);
+    }
+
+    @Test
+    void aJoinedWriteBesideASecondLevelCacheIsReported() {
+        CLIENT.post("/resource/bank-a/test", Map.of());
+        try (Service s = new Service(POSTGRESQL, new int[] {Shop.call(Service::findFreePort)},
+                "assent.datasource-resource=bank-a", "assent.propagation.unseen-writes=refuse",
+                "spring.jpa.properties.jakarta.persistence.sharedCache.mode=ALL",
+                "spring.jpa.properties.hibernate.cache.region.factory_class=" + UnseenWriteChecks.Cache.class.getName())) {
+            int account = openAccount(POSTGRESQL);
+            s.run(true, () -> s.stock.add(account, 1, Way.JPA));
+            s.run(true, () -> s.call(s, () -> s.stock.load(account)));
+            assertRefused("second-level cache", () -> s.run(true, () -> s.call(s, () -> s.stock.add(account, 1, Way.JPA))));
+            assertEquals(1, readBalance(POSTGRESQL, account));
+        }
     }
 
     @Test
@@ -853,7 +882,7 @@ class StepsTest {
     @Test
     void theTesterDeliversEveryCallbackWithoutTheCluster() throws Exception {
         try (Service offline = new Service(MARIADB, new int[] {Service.findFreePort()},
-                "assent.nodes=127.0.0.1:" + Service.findFreePort())) {
+                "assent.nodes=127.0.0.1:" + Service.findFreePort(), "shop.tenants=false")) {
             StepTester tester = offline.context.getBean(StepTester.class);
             int account = openAccount(MARIADB);
             Runnable work = () -> {
@@ -864,6 +893,9 @@ class StepsTest {
             assertEquals(List.of("take"), tester.cancelEarly(work));
             assertEquals(0, readBalance(MARIADB, account));
             tester.commit(work);
+            Code choose = () -> offline.jdbc().execute("use bank");
+            Runnable twice = () -> List.of(1, 2).forEach(each -> tester.commit(() -> offline.stock.pay(account, store(choose))));
+            assertEquals(1, collectWarnings("assent.spring", "This may be", twice::run).size());
             assertEquals(List.of("free", "give 2", "keep"), listEvents(account));
             assertEquals(-9, readBalance(MARIADB, account));
             assertRefused("has returned false",

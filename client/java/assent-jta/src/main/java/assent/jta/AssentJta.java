@@ -64,6 +64,7 @@ public final class AssentJta
     private final ScheduledThreadPoolExecutor timers = new ScheduledThreadPoolExecutor(1, daemons("timeout"));
     private final ScheduledThreadPoolExecutor recoverer = new ScheduledThreadPoolExecutor(1, daemons("recovery"));
     private final Reporter reporter = new Reporter();
+    private final UnseenWrites unseenWrites = new UnseenWrites();
     private final Statistics statistics = new Statistics();
     private final List<PoolDataSource> pools = new ArrayList<>();
     private final List<Consumer<PoolDataSource>> poolObservers = new ArrayList<>();
@@ -186,6 +187,11 @@ public final class AssentJta
     /** Not part of the API. It is called once in each new transaction, and must not throw. */
     public void addBeginListener(Consumer<AssentJta> listener) {
         beginListeners.add(listener);
+    }
+
+    /** Not part of the API. While {@code isUsed} holds, a cache keeps rows that it evicts only when it learns of a commit. */
+    public void addCache(BooleanSupplier isUsed) {
+        unseenWrites.addCache(isUsed);
     }
 
     /** Not part of the API. Whether the thread's transaction is the local one of a step or of its callback. */
@@ -387,6 +393,10 @@ public final class AssentJta
 
     Recovery recovery() {
         return recovery;
+    }
+
+    UnseenWrites unseenWrites() {
+        return unseenWrites;
     }
 
     Statistics statistics() {

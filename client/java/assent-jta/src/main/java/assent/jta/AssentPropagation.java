@@ -10,11 +10,15 @@ import jakarta.transaction.RollbackException;
 import jakarta.transaction.SystemException;
 import java.lang.System.Logger.Level;
 import java.net.URI;
+import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.sql.SQLException;
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
+import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.function.UnaryOperator;
 import org.apache.geronimo.transaction.manager.SetRollbackOnlyException;
@@ -37,10 +41,16 @@ public final class AssentPropagation {
     public static final String REFUSAL_HEADER = "Assent-Refusal";
     public static final String OUTSIDE_WRITE_HEADER = "Assent-Outside-Write";
     public static final String RAN_STEP_HEADER = "Assent-Ran-Step";
+    public static final String WRITTEN_TABLES_HEADER = "Assent-Written-Tables";
     private static final int KEY_BYTES_MIN = 32;
+    private static final int UNAUTHORIZED = 401;
+    private static final Set<Integer> REDIRECTS = Set.of(301, 302, 303, 307, 308);
 
     private final AssentJta jta;
     private final List<byte[]> keys;
+
+    /** What becomes of work that may miss a write of another request of its transaction. */
+    public enum UnseenWritePolicy { WARN, REFUSE, ALLOW }
 
     /** {@code keys} are secrets that the services share. The first one signs, and all verify. */
     public AssentPropagation(AssentJta jta, List<String> keys) {
@@ -55,6 +65,16 @@ public final class AssentPropagation {
                     + " characters that the services share, such as the output of: openssl rand -hex 32");
         }
         return keys;
+    }
+
+    /** It applies to all transactions of the manager. The default is {@code WARN}. */
+    public void setUnseenWritePolicy(UnseenWritePolicy policy) {
+        jta.unseenWrites().setPolicy(Objects.requireNonNull(policy, "policy"));
+    }
+
+    /** Not part of the API. */
+    public static boolean isRedirect(int status) {
+        return REDIRECTS.contains(status);
     }
 
     /** Whether a request of this thread would belong to a transaction. */
@@ -105,6 +125,11 @@ public final class AssentPropagation {
 
     /** Call it in a transaction, before sending a request to a service that joins. An error marks it for rollback. */
     public Call beginCall(String method, URI uri) {
+        return beginCall(method, uri, null);
+    }
+
+    /** With its {@code body}, a request that gets a redirect or a 401 can be repeated within the transaction. */
+    public Call beginCall(String method, URI uri, byte[] body) {
         GlobalTransaction transaction = requireTransaction();
         if (transaction.delegate.getRollbackOnly()) {
             throw new AssentException("CONFLICT", "transaction " + transaction + " can only roll back, so it sends no more "
@@ -115,7 +140,8 @@ public final class AssentPropagation {
                 jta.framework().workerWrites().checkWrite();
                 jta.framework().workerWrites().noteWrite();
             }
-            return new Call(transaction, method, URI.create(uri.toASCIIString()));
+            return new Call(transaction, new Children.Request(method, URI.create(uri.toASCIIString()),
+                    body == null ? null : ByteBuffer.wrap(body.clone())));
         } catch (SQLException e) {
             throw refuseCall(e.getMessage());
         } catch (RuntimeException e) {
@@ -146,7 +172,8 @@ public final class AssentPropagation {
             }
             jta.begin(timeout, nesting);
             CallThreads.noteArrival();
-            return new Joined(requireTransaction());
+            jta.unseenWrites().setRequest(requireTransaction());
+            return new Joined(requireTransaction(), header, isSafe(method));
         } catch (AssentException e) {
             throw explainRefusal(e);
         } catch (NotSupportedException | SystemException e) {
@@ -196,20 +223,27 @@ public final class AssentPropagation {
         private final String name;
         private final String header;
         private final String cluster;
-        private final boolean safe;
+        private final String writtenTables;
+        private final Children.Request request;
 
-        private Call(GlobalTransaction transaction, String method, URI uri) {
+        private Call(GlobalTransaction transaction, Children.Request request) {
+            String method = request.method();
+            URI uri = request.uri();
             Completion completion = transaction.completion;
             String path = uri.getRawPath().isEmpty() ? "/" : uri.getRawPath();
             this.transaction = transaction;
-            this.safe = isSafe(method);
+            this.request = request;
             String authority = uri.getRawAuthority();
             this.name = method + " " + uri.getScheme() + "://" + authority.substring(authority.lastIndexOf('@') + 1) + path;
             this.header = new Invitation(xid, completion.xid(), completion.ensureBegun(),
-                    TimeUnit.NANOSECONDS.toMillis(completion.remainingNanos()))
+                    TimeUnit.NANOSECONDS.toMillis(completion.remainingNanos()), xid)
                     .format(keys.get(0), method, uri.getRawQuery() == null ? path : path + "?" + uri.getRawQuery());
             this.cluster = jta.client().clusterIdentity();
+            Set<String> writes = transaction.listUncommittedWrites();
+            writes.addAll(enclosing == transaction ? List.of() : enclosing.listOwnWrites());
+            this.writtenTables = UnseenWrites.format(writes);
             completion.children().add(header);
+            completion.children().noteRequest(request);
         }
 
         /** The value of {@link #TRANSACTION_HEADER}. */
@@ -217,10 +251,12 @@ public final class AssentPropagation {
             return header;
         }
 
-        /** All headers of the request: {@link #TRANSACTION_HEADER}, and {@link #CLUSTER_HEADER} if the identity is known. */
+        /** All headers of the request: {@link #TRANSACTION_HEADER}, and those that describe the cluster and earlier writes. */
         public Map<String, String> headers() {
-            return cluster == null ? Map.of(TRANSACTION_HEADER, header)
-                    : Map.of(TRANSACTION_HEADER, header, CLUSTER_HEADER, cluster);
+            Map<String, String> headers = new HashMap<>(Map.of(TRANSACTION_HEADER, header));
+            headers.compute(CLUSTER_HEADER, (name, none) -> cluster);
+            headers.compute(WRITTEN_TABLES_HEADER, (name, none) -> writtenTables);
+            return headers;
         }
 
         /** No response has arrived. */
@@ -232,12 +268,15 @@ public final class AssentPropagation {
         public void end(int status, UnaryOperator<String> responseHeaders) {
             boolean successful = status / 100 == 2;
             String vote = responseHeaders.apply(VOTE_HEADER);
-            if (successful && (xid + "=commit").equals(vote)) {
+            if ((successful || status == 302 || status == 303) && (xid + "=commit").equals(vote)) {
+                Set<String> writes = UnseenWrites.parse(responseHeaders.apply(WRITTEN_TABLES_HEADER));
+                transaction.hiddenWrites.addAll(writes);
+                transaction.votedWrites.addAll(writes);
                 transaction.completion.children().recordVote(header);
                 if (responseHeaders.apply(RAN_STEP_HEADER) != null) {
                     transaction.completion.children().recordRemoteStep();
                     enclosing.markCall(Savepoints.Crossing.STEP);
-                } else if (!safe) {
+                } else if (!isSafe(request.method())) {
                     enclosing.markCall(Savepoints.Crossing.REQUEST);
                 }
                 String outside = responseHeaders.apply(OUTSIDE_WRITE_HEADER);
@@ -249,10 +288,36 @@ public final class AssentPropagation {
             String refusal = responseHeaders.apply(REFUSAL_HEADER);
             String failure = name + " has responded with " + status + (refusal == null ? "" : ": " + refusal)
                     + (successful ? ", but has not joined the transaction: enable joining in that service" : "");
+            URI next = vote == null && refusal == null ? findRepetition(status, responseHeaders.apply("Location")) : null;
+            if (next != null && claimXid()) {
+                transaction.completion.children().expectRepetition(header,
+                        new Children.Request(request.method(), next, request.body()), failure);
+                return;
+            }
             transaction.markForRollback(new AssentException("CONFLICT", failure, null));
             if (successful || (xid + "=heuristic").equals(vote)) {
                 transaction.completion.children().recordEscape(failure);
                 throw new OutcomeUnknownException(failure, transaction.toString(), null, null);
+            }
+        }
+
+        /** Where the response asks for the request again, or null. */
+        private URI findRepetition(int status, String location) {
+            try {
+                return request.body() == null ? null : status == UNAUTHORIZED ? request.uri()
+                        : isRedirect(status) && location != null ? request.uri().resolve(location) : null;
+            } catch (IllegalArgumentException e) {
+                return null;
+            }
+        }
+
+        /** The cluster refuses this if the request has run a step, and afterwards refuses such a step. */
+        private boolean claimXid() {
+            try {
+                jta.client().post("/transaction/step", Map.of("xid", transaction.completion.xid(), "branch", xid));
+                return true;
+            } catch (AssentException e) {
+                return false;
             }
         }
     }
@@ -260,10 +325,43 @@ public final class AssentPropagation {
     /** The transaction of a request from another service. Its thread must end it with one of the two methods. */
     public final class Joined {
         private final GlobalTransaction transaction;
+        private final String header;
+        private final boolean safe;
         private String vote;
 
-        private Joined(GlobalTransaction transaction) {
+        private Joined(GlobalTransaction transaction, String header, boolean safe) {
             this.transaction = transaction;
+            this.header = header;
+            this.safe = safe;
+        }
+
+        /** Call it before the handler, with the request's {@link #WRITTEN_TABLES_HEADER} or null. */
+        public void noteWrittenTables(String value) {
+            transaction.hiddenWrites.addAll(UnseenWrites.parse(value));
+        }
+
+        /** After the vote: the value of the response's {@link #WRITTEN_TABLES_HEADER}, or null if it has none. */
+        public String writtenTables() {
+            return "commit".equals(vote) ? UnseenWrites.format(transaction.votedWrites) : null;
+        }
+
+        /** Before the end: whether the request may have written, or has run a step or called a service. */
+        public boolean hasWork() {
+            return jta.currentTransaction() != transaction || !transaction.completion.children().isEmpty()
+                    || transaction.completion.branches().stream().anyMatch(branch -> branch.lease == null)
+                    || !transaction.listOwnWrites().isEmpty();
+        }
+
+        /** Call it before {@link #rollBack} if the response is a 401 or a redirect. The same header may then come again. */
+        public void decline() {
+            if (transaction.completion.children().isEmpty()) {
+                transaction.completion.nesting().decline();
+            }
+        }
+
+        /** The query parameter to append to a redirect's {@code target}, so that a client can follow it with the same header. */
+        public String permitRedirect(String method, String target) {
+            return Invitation.permitRedirect(keys.get(0), header, method, target);
         }
 
         /** Prepares the work, which then commits or rolls back with the caller. Send no part of a response before that. */
@@ -273,11 +371,18 @@ public final class AssentPropagation {
                     recordEscape("the handler has ended the request's transaction by itself");
                     throw new JoinException(500, "cannot vote for the commit: the handler has ended the transaction", null);
                 }
+                if (!safe) {
+                    transaction.completion.nesting().claimRepetition();
+                }
                 jta.commit();
                 vote = "commit";
+            } catch (AssentException e) {
+                throw explainRefusal(e);
             } catch (HeuristicMixedException | HeuristicRollbackException | RollbackException | SystemException e) {
                 vote = e instanceof HeuristicMixedException ? "heuristic" : null;
                 throw new JoinException(500, "cannot vote for the commit: " + describe(e), e);
+            } finally {
+                jta.unseenWrites().setRequest(null);
             }
         }
 
@@ -290,6 +395,8 @@ public final class AssentPropagation {
             } catch (SystemException e) {
                 vote = "heuristic";
                 AssentJta.LOG.log(Level.WARNING, "The rollback of a joined request is incomplete", e);
+            } finally {
+                jta.unseenWrites().setRequest(null);
             }
         }
 
@@ -316,7 +423,7 @@ public final class AssentPropagation {
 
         /** The value of {@link #VOTE_HEADER}, or null if the response has none. */
         public String voteHeader() {
-            return vote == null ? null : transaction + "=" + vote;
+            return vote == null ? null : transaction.completion.nesting().invitation.xid() + "=" + vote;
         }
 
         /** Whether the response needs {@link #RAN_STEP_HEADER}, by which the caller knows that no savepoint undoes it. */

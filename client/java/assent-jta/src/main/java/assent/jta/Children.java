@@ -4,9 +4,13 @@ import assent.client.AssentClient;
 import assent.client.AssentException;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
+import java.net.URI;
+import java.nio.ByteBuffer;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 
@@ -26,11 +30,17 @@ final class Children {
     private final String xid;
     /** The headers of the requests that have not returned a vote for the commit, and the branches of unfinished steps. */
     private final Set<String> unvoted = ConcurrentHashMap.newKeySet();
+    /** The requests that a redirect or a 401 has asked for, each with a description of that response. */
+    private final List<Map.Entry<Request, String>> repetitions = new CopyOnWriteArrayList<>();
     private volatile boolean hasCalls;
     private volatile boolean hasSteps;
     private volatile boolean hasRemoteSteps;
     private volatile String escape;
     private volatile String outsideWrite;
+
+    /** {@code body} is null if it is unknown. */
+    record Request(String method, URI uri, ByteBuffer body) {
+    }
 
     Children(AssentClient client, String xid) {
         this.client = client;
@@ -72,7 +82,21 @@ final class Children {
         unvoted.remove(header);
     }
 
+    /** The request with this header has had no effect, and {@code request} must follow. Otherwise the commit fails. */
+    void expectRepetition(String header, Request request, String failure) {
+        unvoted.remove(header);
+        repetitions.add(Map.entry(request, failure));
+    }
+
+    /** That request is about to be sent, and will need a vote itself. */
+    void noteRequest(Request request) {
+        repetitions.stream().filter(each -> each.getKey().equals(request)).findFirst().ifPresent(repetitions::remove);
+    }
+
     void requireVotes() {
+        if (!repetitions.isEmpty()) {
+            throw new AssentException("CONFLICT", repetitions.get(0).getValue() + ", and has not been repeated", null);
+        }
         if (!unvoted.isEmpty()) {
             throw new IllegalStateException("a request to another service has not returned a vote, or a step has not ended");
         }

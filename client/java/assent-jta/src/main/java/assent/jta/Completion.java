@@ -78,7 +78,7 @@ final class Completion {
         this.client = jta.client();
         this.nesting = nesting;
         this.nested = nesting != null;
-        this.xid = nested ? nesting.invitation.xid() : makeXid();
+        this.xid = nested ? nesting.xid() : makeXid();
         this.known = nested && nesting.begun() != null;
         this.begun = known;
         this.incarnation = known ? nesting.begun().path("incarnation").asText() : "";
@@ -297,7 +297,7 @@ final class Completion {
             report(endings);
         };
         // Other services hold locks, or may still receive a request.
-        boolean urgent = !found.isEmpty() || !children.isEmpty() || flag != null;
+        boolean urgent = !found.isEmpty() || !children.isEmpty() || flag != null || isDeclined();
         if (begun && !urgent) {
             jta.sendLater(tell);
         }
@@ -330,7 +330,12 @@ final class Completion {
     /** {@code escape} says why part of the work may have been committed, and makes the outcome heuristic; or it is null. */
     private JsonNode postRollback(String escape) {
         return escape != null ? EscapeLog.postHeuristicRollback(client, xid, escape)
-                : client.post("/transaction/rollback", Map.of("xid", xid, "reason", "the application rolled back"), null);
+                : client.post("/transaction/rollback", Map.of("xid", xid,
+                        "reason", isDeclined() ? Nesting.DECLINED : "the application rolled back"), null);
+    }
+
+    private boolean isDeclined() {
+        return nested && nesting.isDeclined();
     }
 
     /** Returns the reason that the rollback is to report, or null. */

@@ -13,7 +13,9 @@ import jakarta.transaction.Transaction;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashSet;
 import java.util.List;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeoutException;
@@ -41,6 +43,12 @@ final class GlobalTransaction implements Transaction {
     volatile boolean holdsEntities;
     /** What its steps have done in the databases that it may use itself. */
     final List<StepChecks.Use> stepUses = new ArrayList<>();
+    /** The checksums of the tables in which its callers and other requests have uncommitted writes. */
+    final Set<String> hiddenWrites = new HashSet<>();
+    /** Those with which its own requests have voted, and after its vote also its branches. */
+    final Set<String> votedWrites = new HashSet<>();
+    /** After the vote: whether a branch has chosen a search path or database. */
+    boolean hasChangedSchema;
     private final AssentJta jta;
     private final CallThreads.Opened call = new CallThreads.Opened();
     private final long beginTime = System.nanoTime();
@@ -114,6 +122,18 @@ final class GlobalTransaction implements Transaction {
                 branch.lease.markCall(kind);
             }
         }
+    }
+
+    /** The checksums of the tables in which any other transaction of a database would miss a write. */
+    Set<String> listUncommittedWrites() {
+        Set<String> checksums = new HashSet<>(hiddenWrites);
+        checksums.addAll(listOwnWrites());
+        return checksums;
+    }
+
+    List<String> listOwnWrites() {
+        return completion.branches().stream().filter(branch -> branch.lease != null && !branch.lease.isReleased())
+                .flatMap(branch -> branch.lease.tables().listWrites().stream()).toList();
     }
 
     void recordDeadlock(AssentException cause) {

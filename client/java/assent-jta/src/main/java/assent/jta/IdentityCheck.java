@@ -1,12 +1,14 @@
 package assent.jta;
 
 import com.fasterxml.jackson.databind.JsonNode;
+import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /** MariaDB and MySQL: the cluster can finish only the branches of the server that has its registered database. */
 final class IdentityCheck {
@@ -17,6 +19,7 @@ final class IdentityCheck {
     private enum Finding { SAME, DIFFERENT, UNKNOWN }
 
     private final Resource resource;
+    private final AtomicBoolean warned = new AtomicBoolean();
     /** The last success. A registration is a new object whenever it has been fetched again. */
     private volatile JsonNode passed;
 
@@ -30,7 +33,12 @@ final class IdentityCheck {
         if (registration == passed || identity.isEmpty() || catalog == null) {
             return;
         }
-        if (compare(connection, catalog, identity) == Finding.DIFFERENT && !isOnServer(connection, identity)) {
+        Finding finding = compare(connection, catalog, identity);
+        if (finding == Finding.UNKNOWN && !warned.getAndSet(true)) {
+            AssentJta.LOG.log(Level.WARNING, "Cannot verify that the pool {0} leads to the registered database. Grant its user "
+                    + "SELECT on {1}.{2}", resource.name(), Session.quoteMysql(catalog), TABLE);
+        }
+        if (finding == Finding.DIFFERENT && !isOnServer(connection, identity)) {
             resource.forgetRegistration(); // an operator may correct it
             throw new SQLException("this connection is to another database than the one that is registered as " + resource.name()
                     + ", so the cluster could not finish a branch: " + Session.quoteMysql(catalog) + "." + TABLE

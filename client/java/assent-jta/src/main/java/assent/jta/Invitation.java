@@ -5,14 +5,19 @@ import java.net.URLDecoder;
 import java.nio.charset.StandardCharsets;
 import java.security.MessageDigest;
 import java.util.List;
+import java.util.UUID;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
  * The header {@code Assent-Transaction}, which permits one request to begin the transaction {@code xid} within
  * {@code parent}. docs/reference/propagation.md specifies it.
+ *
+ * @param nestedXid the xid that the request takes, which is another one if it has followed a redirect
  */
-record Invitation(String xid, String parent, String incarnation, long timeoutMs) {
+record Invitation(String xid, String parent, String incarnation, long timeoutMs, String nestedXid) {
+    private static final String PERMIT = "assent-redirect=";
+    private static final Pattern REDIRECTED = Pattern.compile("(.*)[?&]" + PERMIT + "([0-9a-f]{64})");
     private static final long TIMEOUT_MS_MAX = 999_999_999;
     private static final Pattern FORMAT = Pattern.compile("(xid=(xa-[0-9a-f]{32}),parent=([A-Za-z0-9._~%-]{1,384}),"
             + "incarnation=([0-9a-v]{16}|),timeoutMs=([1-9][0-9]{0,8})),v1=([0-9a-f]{64})");
@@ -30,17 +35,39 @@ record Invitation(String xid, String parent, String incarnation, long timeoutMs)
         if (!parts.matches()) {
             throw new JoinException(400, "cannot join the transaction: Assent-Transaction is malformed", null);
         }
-        byte[] given = parts.group(6).getBytes(StandardCharsets.US_ASCII);
         for (byte[] key : keys) {
             for (String target : targets) {
-                if (MessageDigest.isEqual(sign(key, parts.group(1), method, target).getBytes(StandardCharsets.US_ASCII), given)) {
+                Matcher redirected = REDIRECTED.matcher(target);
+                String nestedXid = isEqual(sign(key, parts.group(1), method, target), parts.group(6)) ? parts.group(2)
+                        : redirected.matches() && isEqual(signRedirect(key, header, method, redirected.group(1)),
+                                redirected.group(2)) ? deriveXid(redirected.group(2)) : null;
+                if (nestedXid != null) {
                     return new Invitation(parts.group(2), new String(decode(parts.group(3)), StandardCharsets.UTF_8),
-                            parts.group(4), Long.parseLong(parts.group(5)));
+                            parts.group(4), Long.parseLong(parts.group(5)), nestedXid);
                 }
             }
         }
         throw new JoinException(403, "cannot join the transaction: the signature of Assent-Transaction does not match: "
-                + "check the key, and that no proxy rewrites the path", null);
+                + "check the key, and that no proxy rewrites the path. A client must not follow the redirect of a login, or of a "
+                + "request that has written", null);
+    }
+
+    /** The query parameter that makes {@code header} valid for a further target. Many clients follow a redirect with it. */
+    static String permitRedirect(byte[] key, String header, String method, String target) {
+        return PERMIT + signRedirect(key, header, method, target);
+    }
+
+    /** Every instance of a service derives the same one, so the cluster still refuses a repeated request. */
+    static String deriveXid(String origin) {
+        return "xa-" + UUID.nameUUIDFromBytes(origin.getBytes(StandardCharsets.US_ASCII)).toString().replace("-", "");
+    }
+
+    private static String signRedirect(byte[] key, String header, String method, String target) {
+        return sign(key, "redirect," + header, method, target);
+    }
+
+    private static boolean isEqual(String expected, String given) {
+        return MessageDigest.isEqual(expected.getBytes(StandardCharsets.US_ASCII), given.getBytes(StandardCharsets.US_ASCII));
     }
 
     /** The target is decoded, because clients, proxies and servers encode it differently. */

@@ -14,11 +14,17 @@ import java.util.Map;
  * cluster must still refuse a repeated request, so the request first claims its xid as the name of a branch.
  */
 final class Nesting {
+    /** The reason of a rollback after which the same header may come again, with credentials. */
+    static final String DECLINED = "the service has asked for the request again";
+    private static final int ATTEMPTS_MAX = 5;
+
     final Invitation invitation;
     final boolean defers;
     private final AssentClient client;
     /** The cluster's response to the begin, or null before it. */
     private JsonNode begun;
+    private String xid;
+    private boolean declined;
     private boolean claimed;
     private boolean hasParentSteps;
     private AssentException refusal;
@@ -27,6 +33,21 @@ final class Nesting {
         this.client = client;
         this.invitation = invitation;
         this.defers = defers;
+        this.xid = invitation.nestedXid();
+    }
+
+    /** It is final once the request has a transaction. */
+    String xid() {
+        return xid;
+    }
+
+    /** The request has done nothing that its rollback leaves, and its response asks the client to send it again. */
+    void decline() {
+        declined = true;
+    }
+
+    boolean isDeclined() {
+        return declined;
     }
 
     JsonNode begun() {
@@ -49,20 +70,31 @@ final class Nesting {
 
     JsonNode begin(long timeoutMs) {
         if (needsClaim()) {
-            register(Map.of("branch", invitation.xid()));
+            register(Map.of("branch", xid));
         } else if (!defers && !invitation.incarnation().isEmpty() && !invitation.incarnation().equals(
                 client.get("/transaction/status/" + BranchId.encode(invitation.parent())).path("incarnation").asText())) {
             // An xid with an incarnation can recur: after its retention, and in another namespace or cluster.
             throw new AssentException("TXN_NOT_FOUND", "another transaction has the caller's xid", null);
         }
-        JsonNode response = client.post("/transaction/begin", Map.of("xid", invitation.xid(), "parent", invitation.parent(),
-                "mode", "XA", "timeoutMs", timeoutMs));
-        if (!response.path("created").asBoolean()) {
-            throw new AssentException("EXISTS", "transaction " + invitation.xid() + " exists and is "
-                    + response.path("status").asText(), null);
+        for (int attempt = 1;; attempt++) {
+            JsonNode response = client.post("/transaction/begin", Map.of("xid", xid, "parent", invitation.parent(),
+                    "mode", "XA", "timeoutMs", timeoutMs));
+            if (response.path("created").asBoolean()) {
+                begun = response;
+                return response;
+            } else if (defers || attempt == ATTEMPTS_MAX || !response.path("reason").asText().equals(DECLINED)) {
+                throw new AssentException("EXISTS", "transaction " + xid + " exists and is " + response.path("status").asText(),
+                        null);
+            }
+            xid = Invitation.deriveXid(xid);
         }
-        begun = response;
-        return response;
+    }
+
+    /** Before the vote. A caller that has given up its header, and sends the request with a new one, has claimed that xid. */
+    void claimRepetition() {
+        if (!xid.equals(invitation.xid())) {
+            register(Map.of("branch", invitation.xid()));
+        }
     }
 
     JsonNode registerStep(Map<String, Object> step) {

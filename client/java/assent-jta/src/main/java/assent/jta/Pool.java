@@ -56,6 +56,7 @@ final class Pool {
     private final RoleCheck roleCheck;
     private final IdentityCheck identityCheck;
     private final AtomicBoolean warnedOfBatch = new AtomicBoolean();
+    private final AtomicBoolean warnedOfDriver = new AtomicBoolean();
     private final AtomicBoolean warnedOfSavepoint = new AtomicBoolean();
     /** Qualified, because the application may change its search path or database; null if there is none to write. */
     private volatile String guardTable;
@@ -117,16 +118,19 @@ final class Pool {
         private final Connection connection;
         private final Session session;
         private final Fence fence;
+        private final TableWatch tables;
         private final StepChecks stepChecks;
+        /** Null unless the branch is at MariaDB or MySQL. */
+        private final WriteWatch writeWatch;
         private final Map<String, String> evidence = new HashMap<>();
         private Branch branch;
         private Savepoints savepoints;
-        /** Null unless the branch is at MariaDB or MySQL and cannot be prepared. */
-        private WriteWatch writeWatch;
         private String role;
         private String database;
         /** The application's statements have ended, and any further ones are this library's. */
         private boolean voting;
+        /** PostgreSQL: the application has had the driver's objects. The session forgets that when it is released. */
+        private boolean exposed;
         private volatile SQLException deadlock;
         private volatile boolean released;
 
@@ -136,7 +140,9 @@ final class Pool {
             this.connection = handler.rawConnection();
             this.session = Session.of(connection);
             this.fence = new Fence(session);
-            this.stepChecks = new StepChecks(session, transaction, resource);
+            this.writeWatch = session.isMysql() ? new WriteWatch(session) : null;
+            this.tables = new TableWatch(jta.unseenWrites(), session, transaction, resource, writeWatch);
+            this.stepChecks = new StepChecks(tables, transaction, resource);
         }
 
         private void start(ConnectionWrapper borrowed) throws SQLException, SystemException {
@@ -150,7 +156,6 @@ final class Pool {
             session.join(this);
             branch = transaction.enlist(resource, handler.getXaResource(), this);
             savepoints = new Savepoints(session, transaction.completion.xid(), branch.id.bqual());
-            writeWatch = session.isMysql() && branch.id.isLocal() ? new WriteWatch(session) : null;
             if (isolation != null && session.isPostgresql()) {
                 session.execute(composeIsolationSql(isolation));
             }
@@ -171,6 +176,13 @@ final class Pool {
             }
         }
 
+        /** The application gets one of the driver's objects. */
+        void noteExposure() throws SQLException {
+            protect(null);
+            savepoints.noteStatement(null);
+            exposed = session.isPostgresql();
+        }
+
         /** The fence, if this prepared statement is to declare it; otherwise null. */
         Fence findCarriedFence(String sql) {
             return session.isPostgresql() && !voting && fence.isCarriedBy(sql) ? fence : null;
@@ -183,17 +195,19 @@ final class Pool {
             LockWatch watch = mayDeadlock && (session.isPostgresql() || session.isMysql())
                     ? new LockWatch(jta, target, this, completion) : null;
             try (watch) {
-                if (writeWatch != null && (needsReadOnlyVote() || savepoints.mayExist())) {
+                if (writeWatch != null && !branch.id.isLocal() && completion.isNested()) {
+                    writeWatch.noteStatement(sql);
+                } else if (writeWatch != null && branch.id.isLocal() && (needsReadOnlyVote() || savepoints.mayExist())) {
                     writeWatch.startCounting();
                 }
                 Object result = execution.run();
-                noteStatement(sql, null);
+                noteStatement(sql, result, null);
                 if (writeWatch != null) {
                     writeWatch.noteResult(sql, result);
                 }
                 return result;
             } catch (SQLException e) {
-                noteStatement(sql, e);
+                noteStatement(sql, null, e);
                 if (Fence.hasCaused(e)) { // further statements would begin a transaction without a fence
                     SQLException refusal = fail(new SQLException(Session.ONLY_MANAGER + ": remove COMMIT from the script. The "
                             + "transaction can only roll back", Session.INVALID_TRANSACTION_TERMINATION, e));
@@ -207,8 +221,9 @@ final class Pool {
             }
         }
 
-        private void noteStatement(String sql, SQLException error) {
+        private void noteStatement(String sql, Object result, SQLException error) throws SQLException {
             if (!voting) {
+                tables.noteStatement(sql, result);
                 stepChecks.noteStatement(sql, error);
             }
         }
@@ -231,8 +246,8 @@ final class Pool {
                     + ", the transaction can only roll back", Session.INVALID_TRANSACTION_TERMINATION));
         }
 
-        StepChecks stepChecks() {
-            return stepChecks;
+        TableWatch tables() {
+            return tables;
         }
 
         Savepoints savepoints() {
@@ -338,6 +353,8 @@ final class Pool {
         Vote vote(boolean guard, String xid, String name) throws SQLException {
             Vote vote = determineVote(guard, xid, name);
             stepChecks.verify(vote == Vote.WROTE);
+            tables.verify(vote == Vote.WROTE);
+            transaction.hasChangedSchema |= session.hasChangedSchema();
             return vote;
         }
 
@@ -350,7 +367,7 @@ final class Pool {
             if (session.hasUnsentBatch()) {
                 noteUnsentBatch();
             }
-            boolean onlyRead = writeWatch != null && needsReadOnlyVote() && writeWatch.hasOnlyRead();
+            boolean onlyRead = writeWatch != null && branch.id.isLocal() && needsReadOnlyVote() && writeWatch.hasOnlyRead();
             checkSavepoints();
             if (countsAsWriter()) {
                 return onlyRead ? Vote.READ : Vote.WROTE;
@@ -408,14 +425,20 @@ final class Pool {
         /** Before a rollback: whether the application has ended the local transaction, and so may have committed work. */
         boolean wasEndedByApplication() {
             String removal = released || !session.isOpaque() ? "" : fence.takeRemoval();
-            if (!removal.isEmpty()) {
-                runQuietly(() -> {
-                    try {
-                        session.execute(removal);
-                    } catch (SQLException e) {
-                        fence.detectLoss(e);
-                    }
-                });
+            boolean known = !released;
+            try {
+                if (!removal.isEmpty()) {
+                    session.execute(removal);
+                }
+            } catch (SQLException e) {
+                known = fence.detectLoss(e);
+            } catch (RuntimeException e) {
+                known = false;
+            }
+            if (!known && exposed && !warnedOfDriver.getAndSet(true)) {
+                AssentJta.LOG.log(Level.WARNING, "Transaction {0} is rolled back, but it has used an unwrapped connection at "
+                        + "{1}. If that has run a ROLLBACK in SQL, later statements may have been committed", transaction,
+                        resource.name());
             }
             return fence.isLost();
         }

@@ -57,7 +57,7 @@ final class PoolDataSource implements AgroalDataSource {
                         .connectionValidator(ConnectionValidator.defaultValidatorWithTimeout(5))
                         .exceptionSorter(PoolDataSource::isFatal)
                         .connectionFactoryConfiguration(f -> f.connectionProviderClass(GivenXaDataSource.class)));
-        this.agroal = GivenXaDataSource.with(Session.wrap(target, jta),
+        this.agroal = GivenXaDataSource.with(Session.wrap(target, jta, resource),
                 () -> new io.agroal.pool.DataSource(configuration.get(), new ReturnListener()));
     }
 
@@ -79,7 +79,7 @@ final class PoolDataSource implements AgroalDataSource {
         }
         connection.getHandler().transactionCheckCallback(() -> {
             if (jta.isActive()) {
-                throw new SQLException(Session.OTHER_TRANSACTION, "25000");
+                throw new SQLException(OutsideRule.REASON, "25000");
             }
             return false;
         });

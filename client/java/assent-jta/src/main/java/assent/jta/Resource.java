@@ -4,12 +4,16 @@ import assent.client.AssentClient;
 import assent.client.AssentException;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.MissingNode;
+import java.util.List;
+import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
+import java.util.regex.Pattern;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 
@@ -20,6 +24,8 @@ final class Resource {
     private static final long LOOKUP_PAUSE_NS = TimeUnit.MILLISECONDS.toNanos(500);
     private static final Set<String> REFUSALS = Set.of("NOT_FOUND", "FORBIDDEN", "UNAUTHENTICATED", "INVALID", "NO_ROUTE");
 
+    /** What {@link TableWatch} has learned, by table. */
+    final Map<String, List<Pattern>> primaryKeys = new ConcurrentHashMap<>();
     private final AssentClient client;
     private final String name;
     private final Connector connector;

@@ -4,8 +4,10 @@ import static assent.jta.internal.Jdbc.LEADING;
 import static assent.jta.internal.Jdbc.createProxy;
 import static assent.jta.internal.Jdbc.forward;
 
-import assent.jta.internal.Jdbc;
+import assent.client.internal.GuardBegin;
 import assent.jta.internal.ServerWrites;
+import assent.jta.internal.StatementWatch;
+import assent.jta.internal.WriteRule;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
@@ -22,8 +24,8 @@ import java.util.IdentityHashMap;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.Consumer;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import javax.sql.XAConnection;
@@ -36,8 +38,6 @@ import javax.sql.XADataSource;
 final class Session implements InvocationHandler {
     static final String ONLY_MANAGER =
             "this connection takes part in a JTA transaction, which only its transaction manager may end";
-    static final String OTHER_TRANSACTION = "a connection or statement that was obtained outside the current transaction takes "
-            + "no part in it. Obtain it within the transaction";
     static final String INVALID_TRANSACTION_TERMINATION = "2D000";
     private static final Pattern ENDS_TRANSACTION = Pattern.compile(LEADING
             + "(?:(?:commit|end|(abort|rollback))\\b(?!(?:\\s+(?:work|transaction))?\\s+to\\b)|(prepare)\\s+transaction\\s+')");
@@ -45,12 +45,12 @@ final class Session implements InvocationHandler {
     private static final Pattern MAY_DISCARD = Pattern.compile("(?i)rollback|abort|prepare");
     private static final Pattern CHANGES_SESSION = Pattern.compile(LEADING
             + "(?:set\\s++(?!local\\b|transaction\\b)|reset\\b|use\\b|select\\s+(?:pg_catalog\\.)?set_config\\b)");
+    private static final Pattern CHANGES_SCHEMA = Pattern.compile("(?i)\\b(?:search_path|schema|use)\\b");
     /** Agroal restores auto-commit, the isolation level and the read-only flag, but not these. */
     private static final Set<String> RESTORED = Set.of("setCatalog", "setSchema", "setHoldability", "setNetworkTimeout");
     /** What Agroal calls between two branches, apart from the auto-commit mode. None of it can begin a transaction. */
     private static final Set<String> POOL_CALLS =
             Set.of("getWarnings", "clearWarnings", "isValid", "isClosed", "hashCode", "toString", "close", "abort");
-    private static final AtomicBoolean WARNED = new AtomicBoolean();
     private static final int INCOMPLETE_ROLLBACK = 1196;
     private static final long CANCEL_WAIT_MS = 5000;
     private static final long CANCEL_REPEAT_NS = TimeUnit.MILLISECONDS.toNanos(200);
@@ -58,6 +58,8 @@ final class Session implements InvocationHandler {
     /** The driver's connection. */
     final Connection driver;
     private final AssentJta jta;
+    private final Resource resource;
+    private final WriteRule outsideRule;
     private final Map<Method, Object[]> restorations = new HashMap<>();
     private final Set<Statement> unsentBatches = Collections.newSetFromMap(new IdentityHashMap<>());
     private String product;
@@ -69,6 +71,8 @@ final class Session implements InvocationHandler {
     private boolean changedBySql;
     private boolean used;
     private boolean opaque;
+    private boolean exposed;
+    private boolean changedSchema;
     private volatile Pool.Lease lease;
     private volatile Statement running;
     private volatile boolean cancelled;
@@ -85,24 +89,26 @@ final class Session implements InvocationHandler {
         T run() throws E;
     }
 
-    private Session(Connection driver, AssentJta jta) {
+    private Session(Connection driver, AssentJta jta, Resource resource) {
         this.driver = driver;
         this.jta = jta;
+        this.resource = resource;
+        this.outsideRule = new OutsideRule(jta);
     }
 
     /** Returns a data source whose connections have a session. */
-    static XADataSource wrap(XADataSource target, AssentJta jta) {
+    static XADataSource wrap(XADataSource target, AssentJta jta, Resource resource) {
         return createProxy(XADataSource.class, (self, method, args) -> {
             Object result = forward(target, method, args);
-            return result instanceof XAConnection connection ? wrap(connection, jta) : result;
+            return result instanceof XAConnection connection ? wrap(connection, jta, resource) : result;
         });
     }
 
-    private static XAConnection wrap(XAConnection target, AssentJta jta) {
+    private static XAConnection wrap(XAConnection target, AssentJta jta, Resource resource) {
         return createProxy(XAConnection.class, (self, method, args) -> {
             Object result = forward(target, method, args);
             return method.getName().equals("getConnection")
-                    ? createProxy(Connection.class, new Session((Connection) result, jta)) : result;
+                    ? createProxy(Connection.class, new Session((Connection) result, jta, resource)) : result;
         });
     }
 
@@ -154,7 +160,8 @@ final class Session implements InvocationHandler {
 
     /** PostgreSQL: the server has reported these settings, which a function may have changed. */
     void recordSettings(String currentSearchPath, String currentRole) {
-        changedBySql |= !currentSearchPath.equals(searchPath) || !currentRole.equals(role);
+        changedSchema |= !currentSearchPath.equals(searchPath);
+        changedBySql |= changedSchema || !currentRole.equals(role);
     }
 
     /** PostgreSQL: the schemas of the search path after the login. */
@@ -170,6 +177,16 @@ final class Session implements InvocationHandler {
     /** Whether the borrower could have ended the transaction in a way that this class does not see. */
     boolean isOpaque() {
         return opaque;
+    }
+
+    /** Whether the borrower has had access to one of the driver's objects. */
+    boolean isExposed() {
+        return exposed;
+    }
+
+    /** Whether the borrower has chosen a search path or database. */
+    boolean hasChangedSchema() {
+        return changedSchema;
     }
 
     /** Whether the borrower has added statements to a batch and not executed it. */
@@ -204,6 +221,8 @@ final class Session implements InvocationHandler {
         changedBySql = false;
         used = false;
         opaque = false;
+        exposed = false;
+        changedSchema = false;
     }
 
     /** Refuses all further statements. Returns whether one is still running. */
@@ -239,6 +258,8 @@ final class Session implements InvocationHandler {
         Pool.Lease branch = lease;
         if (name.equals("equals")) {
             return self == args[0];
+        } else if (args != null && args[0] == AssentJta.class) {
+            return name.equals("unwrap") ? jta : Boolean.TRUE;
         } else if (deferredAutoCommit != null && name.endsWith("etAutoCommit")) {
             deferredAutoCommit = args == null ? deferredAutoCommit : (Boolean) args[0];
             return deferredAutoCommit;
@@ -262,6 +283,7 @@ final class Session implements InvocationHandler {
         } else if (name.equals("unwrap")) {
             expose();
         }
+        changedSchema |= name.equals("setSchema") || name.equals("setCatalog");
         used |= name.equals("setSavepoint") || name.equals("getMetaData");
         String prepared = name.startsWith("prepare") ? (String) args[0] : null;
         Fence carried = prepared != null && branch != null ? branch.findCarriedFence(prepared) : null;
@@ -271,8 +293,10 @@ final class Session implements InvocationHandler {
             int concurrency = prepared == null ? 1 : 2;
             boolean updatable = args != null && args.length > concurrency
                     && Integer.valueOf(ResultSet.CONCUR_UPDATABLE).equals(args[concurrency]);
+            StatementWatch watch = new StatementWatch(driver, statement);
             return createProxy(method.getReturnType(), (proxy, call, values) -> {
-                Object returned = invokeStatement(statement, prepared, call, values);
+                Object returned = call.getName().equals("close") ? watch.close()
+                        : invokeStatement(statement, watch, prepared, call, values);
                 if (carried != null && call.getName().equals("execute")) {
                     return carried.finishDeclaration(statement);
                 }
@@ -299,12 +323,12 @@ final class Session implements InvocationHandler {
                 return self == args[0];
             }
             boolean outside = ROW_WRITES.contains(method.getName()) && isOutside(lease);
-            if (outside && jta.refusesOutsideWrites()) {
-                throw new SQLException(OTHER_TRANSACTION, "25000");
+            if (outside && outsideRule.refusesWrites()) {
+                throw outsideRule.refuseWrite(null);
             }
             Object result = forward(rows, method, args);
             if (outside) {
-                jta.noteOutsideWrite(OTHER_TRANSACTION);
+                outsideRule.noteWrite();
             }
             return result;
         });
@@ -350,22 +374,23 @@ final class Session implements InvocationHandler {
     /** The borrower gets one of the driver's objects, whose calls this class does not see. */
     private void expose() throws SQLException {
         opaque = true;
+        exposed = true;
         used = true;
         Pool.Lease branch = lease;
         if (branch != null) {
-            branch.protect(null);
-            branch.savepoints().noteStatement(null);
+            branch.noteExposure();
         }
     }
 
-    private Object invokeStatement(Statement statement, String prepared, Method method, Object[] args) throws Throwable {
+    private Object invokeStatement(Statement statement, StatementWatch watch, String prepared, Method method, Object[] args)
+            throws Throwable {
         String name = method.getName();
         boolean executes = name.startsWith("execute");
         String given = (executes || name.equals("addBatch")) && args != null && args[0] instanceof String sql ? sql : null;
         inspect(given);
         String text = given != null ? given : prepared;
         Pool.Lease branch = lease;
-        if (branch != null && text != null && (executes || given != null)) {
+        if (branch != null && text != null && (executes || given != null) && !isGuards(text)) {
             branch.savepoints().noteStatement(text);
         }
         if (name.equals("unwrap")) {
@@ -384,39 +409,19 @@ final class Session implements InvocationHandler {
         if (branch != null && branch.isVoting()) {
             return branch.execute(text, () -> run(statement, execution::run));
         }
-        jta.checkCaller();
-        ServerWrites.Execution checked = () -> jta.framework().workerWrites().execute(driver,
-                branch == null ? null : branch::fail, statement, method, text, execution);
-        boolean outside = isOutside(branch);
-        boolean refuses = outside && jta.refusesOutsideWrites();
-        if (refuses && Jdbc.isWrite(method, text)) {
-            throw new SQLException(OTHER_TRANSACTION, "25000");
+        if (!isGuards(text)) {
+            jta.checkCaller();
         }
-        Object result = branch != null ? branch.execute(text, () -> run(statement, checked::run))
-                : executeAlone(statement, text, checked,
-                        refuses ? OTHER_TRANSACTION : jta.framework().explainForbiddenAutoCommit());
-        if (outside && Jdbc.seemsToWrite(text, result)) {
-            if (refuses && branch != null) {
-                throw branch.fail(new SQLException(OTHER_TRANSACTION, "25000"));
-            }
-            jta.noteOutsideWrite(OTHER_TRANSACTION);
-        } else if (outside && !refuses && !WARNED.getAndSet(true)) {
-            AssentJta.LOG.log(Level.WARNING, "A query may call a function that writes, but {0}", OTHER_TRANSACTION);
+        Consumer<SQLException> failBranch = branch == null ? null : branch::fail;
+        boolean autoCommit = branch == null && driver.getAutoCommit();
+        WriteRule rule = isOutside(branch) ? outsideRule : autoCommit ? jta.framework().findAutoCommitRule() : null;
+        Execution<Object, Throwable> checked = () -> run(statement, () -> watch.execute(rule, failBranch, method, text,
+                () -> watch.execute(jta.framework().workerWrites().findRule(), failBranch, method, text, execution)));
+        if (branch != null) {
+            return branch.execute(text, checked);
         }
-        return result;
-    }
-
-    /** Outside any branch. {@code forbidden} says why the statement must not write, or is null. */
-    private Object executeAlone(Statement statement, String sql, ServerWrites.Execution execution, String forbidden)
-            throws Throwable {
-        boolean autoCommit = driver.getAutoCommit();
-        ServerWrites server = autoCommit && forbidden != null ? ServerWrites.find(driver) : null;
-        Object result = run(statement, () -> server == null ? execution.run()
-                : server.runReadOnly(execution, e -> new SQLException(forbidden, "25000", e)));
-        if (autoCommit && Jdbc.seemsToWrite(sql, result)) {
-            jta.framework().noteAutoCommit();
-        }
-        return result;
+        jta.unseenWrites().checkAlone(resource, this, text);
+        return checked.run();
     }
 
     /** MariaDB and MySQL, right after a rollback: whether it has left changes in a table of an engine such as MyISAM. */
@@ -439,7 +444,7 @@ final class Session implements InvocationHandler {
      * would execute a ROLLBACK within a script and commit the rest, so such a script is refused here.
      */
     private void inspect(String sql) throws SQLException {
-        if (sql == null) {
+        if (sql == null || isGuards(sql)) {
             return;
         }
         Pool.Lease branch = lease;
@@ -457,7 +462,14 @@ final class Session implements InvocationHandler {
             }
         }
         opaque |= several;
-        changedBySql |= several || CHANGES_SESSION.matcher(sql).lookingAt();
+        boolean changes = CHANGES_SESSION.matcher(sql).lookingAt();
+        changedBySql |= several || changes;
+        changedSchema |= changes && CHANGES_SCHEMA.matcher(sql).find();
+    }
+
+    /** The guard's statements need none of the checks of the application's SQL, or of the stack. */
+    private static boolean isGuards(String sql) {
+        return sql != null && sql.startsWith(GuardBegin.SQL_MARK);
     }
 
     /** A statement may have begun a transaction although the driver is in auto-commit mode. */

@@ -94,6 +94,9 @@ public final class StepTransactions {
      * @param doubt takes the reason why the step's result may be wrong, and throws if that is to be refused
      */
     public void enter(Attempt attempt, Consumer<String> doubt) {
+        if (attempt != null) {
+            attempt.local = jta.activeTransaction();
+        }
         jta.activeTransaction().completion.setStep(attempt == null ? new LocalStep(null, null, null, doubt)
                 : new LocalStep(attempt.transaction, attempt.enclosing, attempt.owner, doubt));
     }
@@ -112,6 +115,7 @@ public final class StepTransactions {
         private final String step;
         private final String branch;
         private String owner;
+        private GlobalTransaction local;
 
         private Attempt(GlobalTransaction transaction, String step) {
             this.transaction = transaction;
@@ -163,6 +167,11 @@ public final class StepTransactions {
             } catch (AssentException e) {
                 throw explain("store the result of", e);
             }
+        }
+
+        /** After its commit: whether it has chosen a search path or database. */
+        public boolean hasChangedSchema() {
+            return local.hasChangedSchema;
         }
 
         public void succeed() {

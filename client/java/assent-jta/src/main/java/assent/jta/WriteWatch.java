@@ -5,8 +5,8 @@ import assent.jta.internal.ServerWrites;
 import java.sql.SQLException;
 
 /**
- * Tells whether a branch at MariaDB or MySQL has only read. That matters for one that cannot be prepared, because it may then
- * take part beside steps. Counting costs a round trip, so it starts only when the transaction has other participants.
+ * Tells whether a branch at MariaDB or MySQL has only read. One that cannot be prepared may then take part beside steps, and no
+ * other request can miss its writes. Counting costs a round trip, so it starts only when either matters.
  */
 final class WriteWatch {
     private final Session session;
@@ -24,6 +24,12 @@ final class WriteWatch {
         }
     }
 
+    /** Like {@link #startCounting}, for a branch that may count as a writer although its statement changes no row. */
+    void noteStatement(String sql) throws SQLException {
+        wrote |= Jdbc.startsWithWrite(sql);
+        startCounting();
+    }
+
     /** Call it after a statement. */
     void noteResult(String sql, Object result) {
         wrote |= baseline < 0 && Jdbc.seemsToWrite(sql, result);
@@ -37,7 +43,12 @@ final class WriteWatch {
     }
 
     boolean hasOnlyRead() throws SQLException {
-        return !wrote && !session.isOpaque() && (baseline < 0 || countWrites() == baseline);
+        return !session.isOpaque() && !hasWritten();
+    }
+
+    boolean hasWritten() throws SQLException {
+        wrote = wrote || baseline >= 0 && countWrites() != baseline;
+        return wrote;
     }
 
     private long countWrites() throws SQLException {

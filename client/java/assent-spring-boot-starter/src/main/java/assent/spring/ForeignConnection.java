@@ -3,7 +3,8 @@ package assent.spring;
 import assent.jta.internal.Framework;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.RouteCheck;
-import assent.jta.internal.ServerWrites;
+import assent.jta.internal.StatementWatch;
+import assent.jta.internal.WriteRule;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
@@ -16,7 +17,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 import org.springframework.util.ClassUtils;
 
 /** A connection of one of the {@link ForeignPools}. */
-final class ForeignConnection implements InvocationHandler {
+final class ForeignConnection implements InvocationHandler, WriteRule {
     private final Connection target;
     private final ForeignPools pools;
     private final String name;
@@ -62,10 +63,12 @@ final class ForeignConnection implements InvocationHandler {
             return result;
         }
         String prepared = call.startsWith("prepare") ? (String) args[0] : null;
+        StatementWatch watch = new StatementWatch(target, (Statement) result);
         Object statement = createProxy(result, type, (proxy, each, values) -> switch (each.getName()) {
             case "equals" -> proxy == values[0];
             case "getConnection" -> self;
-            default -> each.getName().startsWith("execute") ? execute((Statement) result, each, values, prepared)
+            case "close" -> watch.close();
+            default -> each.getName().startsWith("execute") ? execute(watch, (Statement) result, each, values, prepared)
                     : Jdbc.forward(result, each, values);
         });
         return routeCheck.protect((Framework.Tracked) self, statement, type, prepared);
@@ -83,37 +86,36 @@ final class ForeignConnection implements InvocationHandler {
         hasUncommittedWrite = false;
     }
 
-    private Object execute(Statement statement, Method method, Object[] args, String prepared) throws Throwable {
+    private Object execute(StatementWatch watch, Statement statement, Method method, Object[] args, String prepared)
+            throws Throwable {
         String sql = Jdbc.findSql(prepared, args);
-        ServerWrites.Execution execution = () -> pools.workerWrites().execute(target, null, statement, method, sql,
-                () -> Jdbc.forward(statement, method, args));
-        if (!outside || !pools.isInScope()) {
-            if (!outside && TransactionSynchronizationManager.isSynchronizationActive()) {
-                LocalScope.find().noteOwnStatement();
-            }
-            return execution.run();
+        if (!outside && TransactionSynchronizationManager.isSynchronizationActive()) {
+            LocalScope.find().noteOwnStatement();
         }
-        boolean refuses = pools.refusesWrites();
-        if (refuses && !Jdbc.mayQuery(method)) {
-            throw new SQLException(ForeignPools.explain(name), "25000");
+        return watch.execute(outside && pools.isInScope() ? this : null, null, method, sql, () -> watch.execute(
+                pools.workerWrites().findRule(), null, method, sql, () -> Jdbc.forward(statement, method, args)));
+    }
+
+    @Override
+    public boolean refusesWrites() {
+        return pools.refusesWrites();
+    }
+
+    @Override
+    public SQLException refuseWrite(SQLException cause) {
+        return pools.refuseWrite(name, cause);
+    }
+
+    @Override
+    public void noteWrite() throws SQLException {
+        hasUncommittedWrite = !target.getAutoCommit();
+        if (!hasUncommittedWrite) {
+            pools.noteCommittedWrite(name);
         }
-        boolean autoCommit = target.getAutoCommit();
-        ServerWrites server = refuses && autoCommit ? ServerWrites.find(target) : null;
-        if (server != null) {
-            return server.runReadOnly(execution, e -> new SQLException(ForeignPools.explain(name), "25000", e));
-        }
-        Object result = execution.run();
-        if (Jdbc.seemsToWrite(sql, result)) {
-            if (autoCommit) {
-                pools.noteCommittedWrite(name);
-            }
-            hasUncommittedWrite = !autoCommit;
-            if (refuses) {
-                throw pools.fail(new SQLException(ForeignPools.explain(name), "25000"));
-            }
-        } else if (!refuses) {
-            pools.noteUncheckedQuery(name);
-        }
-        return result;
+    }
+
+    @Override
+    public void noteUncheckedQuery() {
+        pools.noteUncheckedQuery(name);
     }
 }

@@ -88,7 +88,9 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         try {
             return createProxy(bean, name);
         } catch (RuntimeException | LinkageError e) {
-            LOG.log(Level.INFO, "Writes through the DataSource bean {0} cannot be watched: {1}", name, e.getMessage());
+            LOG.log(Level.WARNING, "A write through the DataSource bean ''{0}'' commits by itself, and cannot be noticed "
+                    + "within a transaction: {1}. Use a pool of assent, or list the bean in assent.outside-datasources",
+                    name, e.getMessage());
             return bean;
         }
     }
@@ -173,7 +175,13 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         return cause;
     }
 
-    static String explain(String name) {
+    /** A step that catches the refusal must not count as done. */
+    SQLException refuseWrite(String name, SQLException cause) {
+        SQLException refusal = new SQLException(explain(name), "25000", cause);
+        return isInJta() && jta.isInStep() ? fail(refusal) : refusal;
+    }
+
+    private static String explain(String name) {
         return "a write through the DataSource bean '" + name + "' commits by itself, outside the transaction. Use a pool of "
                 + "assent, or JdbcTemplate in an effect of the guard. If the write is meant to be outside, use "
                 + "Propagation.NOT_SUPPORTED or list the bean in assent.outside-datasources";

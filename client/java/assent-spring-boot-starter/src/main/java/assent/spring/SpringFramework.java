@@ -4,6 +4,7 @@ import assent.client.AssentException;
 import assent.jta.AssentJta;
 import assent.jta.internal.Framework;
 import assent.jta.internal.WorkerWrites;
+import assent.jta.internal.WriteRule;
 import java.lang.System.Logger.Level;
 import java.sql.SQLException;
 import java.util.Map;
@@ -21,25 +22,43 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * @param stickyRouting the application relies on a routing data source keeping its first target in a transaction
  */
 record SpringFramework(AssentJta jta, String localManager, boolean sideManager, boolean stickyRouting, boolean isStrict,
-        WorkerWrites workerWrites) implements Framework {
+        WorkerWrites workerWrites) implements Framework, WriteRule {
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final AtomicBoolean WARNED = new AtomicBoolean();
+    private static final AtomicBoolean WARNED_OF_QUERY = new AtomicBoolean();
+    private static final String DATABASE = "this database, where a write commits by itself";
 
     boolean hasLocalManager() {
         return localManager != null;
     }
 
+    @Override
+    public WriteRule findAutoCommitRule() {
+        return mayBeInLocalTransaction() ? this : null;
+    }
+
     /** A side manager's transaction that has not used its own database was evidently meant for assent's pools. */
     @Override
-    public String explainForbiddenAutoCommit() {
-        return (isStrict || sideManager) && isInLocalTransaction() && (isStrict || !LocalScope.find().hasUsedOwnDatabase())
-                ? explain("this database, where a write commits by itself") : null;
+    public boolean refusesWrites() {
+        return (isStrict || sideManager) && isInLocalTransaction() && (isStrict || !LocalScope.find().hasUsedOwnDatabase());
     }
 
     @Override
-    public void noteAutoCommit() {
+    public SQLException refuseWrite(SQLException cause) {
+        return new SQLException(explain(DATABASE), "25000", cause);
+    }
+
+    @Override
+    public void noteWrite() {
         if (isInLocalTransaction()) {
-            noteEscape(explain("this database, where a write commits by itself"));
+            noteEscape(explain(DATABASE));
+        }
+    }
+
+    @Override
+    public void noteUncheckedQuery() {
+        if (!WARNED_OF_QUERY.get() && isInLocalTransaction() && !WARNED_OF_QUERY.getAndSet(true)) {
+            LOG.log(Level.WARNING, "A query may call a function that writes, but {0}", explain(DATABASE));
         }
     }
 
@@ -61,10 +80,14 @@ record SpringFramework(AssentJta jta, String localManager, boolean sideManager, 
         LocalScope.find().noteEscape(jta.escapeLog(), reason);
     }
 
-    /** While the callbacks after a completion run, the transaction is still active, but the synchronization is not. */
     private boolean isInLocalTransaction() {
+        return mayBeInLocalTransaction() && !isAfterCommit();
+    }
+
+    /** While the callbacks after a completion run, the transaction is still active, but the synchronization is not. */
+    private boolean mayBeInLocalTransaction() {
         return localManager != null && TransactionSynchronizationManager.isActualTransactionActive()
-                && TransactionSynchronizationManager.isSynchronizationActive() && !isAfterCommit();
+                && TransactionSynchronizationManager.isSynchronizationActive();
     }
 
     private String explain(String uncovered) {

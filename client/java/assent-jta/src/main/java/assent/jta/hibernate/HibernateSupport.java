@@ -2,8 +2,13 @@ package assent.jta.hibernate;
 
 import assent.jta.AssentJta;
 import assent.jta.internal.OpenManagers;
+import java.lang.System.Logger.Level;
+import java.sql.Connection;
+import java.sql.SQLException;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
+import java.util.Set;
 import javax.sql.DataSource;
 import org.hibernate.HibernateException;
 import org.hibernate.boot.Metadata;
@@ -11,6 +16,7 @@ import org.hibernate.boot.registry.StandardServiceInitiator;
 import org.hibernate.boot.registry.StandardServiceRegistryBuilder;
 import org.hibernate.boot.spi.BootstrapContext;
 import org.hibernate.engine.config.spi.ConfigurationService;
+import org.hibernate.engine.jdbc.connections.spi.MultiTenantConnectionProvider;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.engine.transaction.jta.platform.internal.NoJtaPlatform;
@@ -30,6 +36,7 @@ import org.hibernate.service.spi.SessionFactoryServiceRegistry;
  */
 public final class HibernateSupport implements ServiceContributor, Integrator {
     private static final String PLATFORM = "hibernate.transaction.jta.platform";
+    private static final String TENANT_PROVIDER = "hibernate.multi_tenant_connection_provider";
     private static final List<String> DATA_SOURCE_SETTINGS = List.of("hibernate.connection.datasource",
             "jakarta.persistence.jtaDataSource", "jakarta.persistence.nonJtaDataSource");
 
@@ -43,7 +50,9 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
     @Override
     public void integrate(Metadata metadata, BootstrapContext context, SessionFactoryImplementor factory) {
         ServiceRegistry services = context.getServiceRegistry();
-        AssentJta jta = findManager(services.getService(ConfigurationService.class).getSettings());
+        Map<String, Object> settings = services.getService(ConfigurationService.class).getSettings();
+        AssentJta jta = settings.get(TENANT_PROVIDER) != null && !OpenManagers.list().isEmpty() ? findTenantManager(services)
+                : findManager(settings);
         if (jta == null) {
             return;
         }
@@ -57,6 +66,8 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
                     + (platform == null ? null : platform.getClass().getName())
                     + ", which does not lead to assent's transaction manager. Remove the setting " + PLATFORM);
         }
+        jta.addCache(() -> factory.isOpen() && factory.getSessionFactoryOptions().isSecondLevelCacheEnabled()
+                && !Objects.requireNonNullElse(factory.getCache().getCacheRegionNames(), Set.of()).isEmpty());
     }
 
     @Override
@@ -69,13 +80,13 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
                 && !hibernate.getServiceRegistry().getService(TransactionCoordinatorBuilder.class).isJta();
     }
 
-    /** An application may decorate the manager, so only Hibernate's own platforms are known to lead elsewhere. */
     /** Not part of the API. Whether this is a session of Hibernate without any entity. The question does not make it join. */
     public static boolean isEmpty(Object session) {
         return session instanceof SharedSessionContractImplementor hibernate
                 && hibernate.getPersistenceContextInternal().getNumberOfManagedEntities() == 0;
     }
 
+    /** An application may decorate the manager, so only Hibernate's own platforms are known to lead elsewhere. */
     private static boolean isAssent(JtaPlatform platform, AssentJta jta) {
         if (platform == null || platform.getClass().getPackage() == NoJtaPlatform.class.getPackage()) {
             return false;
@@ -90,6 +101,23 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
             }
         }
         return null;
+    }
+
+    /** Only a connection shows the pool behind a provider for tenants. A provider may be unable to lend one at the start. */
+    private static AssentJta findTenantManager(ServiceRegistry services) {
+        try {
+            MultiTenantConnectionProvider<?> provider = services.getService(MultiTenantConnectionProvider.class);
+            Connection connection = provider.getAnyConnection();
+            try {
+                return OpenManagers.findOwner(connection);
+            } finally {
+                provider.releaseAnyConnection(connection);
+            }
+        } catch (SQLException | RuntimeException e) {
+            System.getLogger("assent.jta").log(Level.WARNING, "Cannot find the pool of a persistence unit for tenants. If it is "
+                    + "one of assent, the unit must use JTA, or a transaction does not write its entities: {0}", e.toString());
+            return null;
+        }
     }
 
     /** A unit may hide its pools behind a routing data source or a connection provider for tenants. */

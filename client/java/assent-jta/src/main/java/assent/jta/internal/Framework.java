@@ -20,12 +20,8 @@ public interface Framework {
         return WorkerWrites.UNDECLARED;
     }
 
-    /** A statement of this thread that seems to write has run outside any branch, in auto-commit mode. */
-    default void noteAutoCommit() {
-    }
-
-    /** Why a statement of this thread must not commit by itself, or null if it may. */
-    default String explainForbiddenAutoCommit() {
+    /** The rule for a statement of this thread that runs outside any branch, in auto-commit mode; or null if it may write. */
+    default WriteRule findAutoCommitRule() {
         return null;
     }
 

@@ -37,7 +37,11 @@ public final class Jdbc {
 
     /** An estimate before an {@code execute} method runs. {@code sql} is null if it is unknown. */
     public static boolean isWrite(Method method, String sql) {
-        return !mayQuery(method) || sql != null && (WRITES.matcher(sql).lookingAt() || WRITES_AND_RETURNS.matcher(sql).find());
+        return !mayQuery(method) || startsWithWrite(sql) || sql != null && WRITES_AND_RETURNS.matcher(sql).find();
+    }
+
+    public static boolean startsWithWrite(String sql) {
+        return sql != null && WRITES.matcher(sql).lookingAt();
     }
 
     /** The SQL that an {@code execute} method runs, or null if it is unknown. */

@@ -2,9 +2,9 @@ package assent.jta.internal;
 
 import assent.jta.AssentJta;
 import java.sql.SQLException;
+import java.sql.Wrapper;
 import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
-import javax.sql.DataSource;
 
 /** Not part of the API. The transaction managers that have not been closed, for frameworks that look for one. */
 public final class OpenManagers {
@@ -25,8 +25,8 @@ public final class OpenManagers {
         return List.copyOf(MANAGERS);
     }
 
-    /** The manager of the pool behind {@code source}, or null. A routing data source may be unable to say. */
-    public static AssentJta findOwner(DataSource source) {
+    /** The manager of the pool behind a data source or connection, or null. A routing data source may be unable to say. */
+    public static AssentJta findOwner(Wrapper source) {
         try {
             return source.isWrapperFor(AssentJta.class) ? source.unwrap(AssentJta.class) : null;
         } catch (SQLException | RuntimeException e) {

@@ -5,7 +5,6 @@ import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.function.UnaryOperator;
-import java.util.regex.Pattern;
 
 /** Not part of the API. Lets PostgreSQL, MariaDB or MySQL say whether a statement writes, as a query does through a function. */
 public final class ServerWrites {
@@ -15,11 +14,6 @@ public final class ServerWrites {
     private static final String MYSQL_COUNT = "show session status where variable_name in ('Com_insert', 'Com_insert_select', "
             + "'Com_replace', 'Com_replace_select', 'Com_load', 'Com_update', 'Com_update_multi', 'Com_delete', "
             + "'Com_delete_multi')";
-    private static final Pattern QUERY = Pattern.compile(Jdbc.LEADING + "(?:\\(|(?:select|with|values)\\b)");
-    private static final Pattern CONTROL = Pattern.compile(Jdbc.LEADING
-            + "(?:set|reset|use|lock|unlock|begin|start|savepoint|release|rollback|commit|end|listen)\\b(?!.*;\\s*\\S)");
-    /** These functions describe the session's previous statement. */
-    private static final Pattern NEEDS_NEIGHBOUR = Pattern.compile("(?i)found_rows|row_count");
 
     private final Connection connection;
     private final boolean isPostgresql;
@@ -28,10 +22,6 @@ public final class ServerWrites {
     @FunctionalInterface
     public interface Execution {
         Object run() throws Throwable;
-    }
-
-    /** What a statement has returned, and whether it has changed data. */
-    record Observed(Object result, boolean wrote) {
     }
 
     private ServerWrites(Connection connection, boolean isPostgresql) {
@@ -59,7 +49,7 @@ public final class ServerWrites {
     }
 
     /** In auto-commit mode. If the statement writes, the server refuses it, and {@code refusal} gets that error. */
-    public Object runReadOnly(Execution execution, UnaryOperator<SQLException> refusal) throws Throwable {
+    Object runReadOnly(Execution execution, UnaryOperator<SQLException> refusal) throws Throwable {
         try {
             return runInTransaction("start transaction read only", execution);
         } catch (SQLException e) {
@@ -67,24 +57,12 @@ public final class ServerWrites {
         }
     }
 
-    /** Runs a statement that {@link Jdbc#isWrite} has not recognized. {@code autoCommit} says that it commits by itself. */
-    Observed observe(Statement statement, String sql, boolean autoCommit, Execution execution) throws Throwable {
-        if (!QUERY.matcher(sql).lookingAt()) {
-            Object result = execution.run();
-            return new Observed(result, Boolean.FALSE.equals(result) && !CONTROL.matcher(sql).lookingAt());
-        }
-        if (!isPostgresql && (statement.getFetchSize() != 0 || NEEDS_NEIGHBOUR.matcher(sql).find())) {
-            return new Observed(execution.run(), false); // a count would end the stream of rows, or change the result
-        }
-        if (isPostgresql && autoCommit && !hasPostgresqlTransaction()) {
-            return (Observed) runInTransaction("start transaction", () -> new Observed(execution.run(), count() > 0));
-        }
-        long before = count();
-        return new Observed(execution.run(), count() > before);
+    boolean isPostgresql() {
+        return isPostgresql;
     }
 
     /** The application may have begun one in SQL. The driver then refuses this call, which needs no round trip. */
-    private boolean hasPostgresqlTransaction() {
+    boolean hasPostgresqlTransaction() {
         try {
             connection.setReadOnly(connection.isReadOnly());
             return false;
@@ -93,7 +71,7 @@ public final class ServerWrites {
         }
     }
 
-    private Object runInTransaction(String begin, Execution execution) throws Throwable {
+    Object runInTransaction(String begin, Execution execution) throws Throwable {
         try (Statement control = connection.createStatement()) {
             control.execute(begin);
             Object result;

@@ -2,14 +2,13 @@ package assent.jta.internal;
 
 import assent.client.internal.CallThreads;
 import java.lang.System.Logger.Level;
-import java.lang.reflect.Method;
-import java.sql.Connection;
 import java.sql.SQLException;
-import java.sql.Statement;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 import java.util.regex.Pattern;
 
@@ -31,6 +30,7 @@ public final class WorkerWrites {
     };
     private static final System.Logger LOG = System.getLogger("assent.jta");
     private static final int WARNINGS_MAX = 100;
+    private static final int REPETITIONS_MAX = 1000;
     private static final int FRAMES_MAX = 500;
     /** The classes that are not the application's own code. */
     private static final Pattern LIBRARIES = Pattern.compile("(?:javax?|jakarta|jdk|sun|kotlinx?|com\\.(?:sun|zaxxer)"
@@ -48,9 +48,52 @@ public final class WorkerWrites {
         }
     };
     private final Set<String> reported = ConcurrentHashMap.newKeySet();
+    /** Finding a location is expensive, so it becomes rare once many in a row have been known ones. */
     private final Budget walks = new Budget(200);
+    private final Budget laterWalks = new Budget(10);
+    private final AtomicLong repetitions = new AtomicLong();
     /** For the queries of workers that no open call is known to own. */
     private final Budget observations = new Budget(20);
+    private final AtomicBoolean warnedOfQuery = new AtomicBoolean();
+
+    private final class Rule implements WriteRule {
+        /** Null if it is unknown. */
+        private final Origin origin;
+
+        Rule(Origin origin) {
+            this.origin = origin;
+        }
+
+        @Override
+        public boolean refusesWrites() {
+            return WorkerWrites.this.refusesWrites(origin);
+        }
+
+        @Override
+        public boolean asksServer() {
+            return origin != null && origin.isOpen() || isSuspect(origin) && observations.admit();
+        }
+
+        @Override
+        public SQLException refuseWrite(SQLException cause) {
+            return WorkerWrites.this.refuseWrite();
+        }
+
+        @Override
+        public void noteWrite() {
+            WorkerWrites.this.noteWrite();
+        }
+
+        @Override
+        public void noteUncheckedQuery() {
+            if (isSuspect(origin) && !warnedOfQuery.getAndSet(true)) {
+                LOG.log(Level.WARNING, "Not every query of worker threads, such as ''{0}'', is checked for a function that "
+                        + "writes. No rollback of a call that has handed a thread its work undoes such a write. List the "
+                        + "independent workers in assent.writing-threads, which refuses the writes of all others",
+                        Thread.currentThread().getName());
+            }
+        }
+    }
 
     /** Limits expensive work that only serves a warning. */
     private static final class Budget {
@@ -129,49 +172,10 @@ public final class WorkerWrites {
         return findWatchedOrigin() != INDEPENDENT;
     }
 
-    /**
-     * Every statement of the application passes here, whatever its pool.
-     *
-     * @param connection the one on which further statements reach the server unobserved
-     * @param failBranch makes the statement's JTA transaction rollback-only; null if it has none
-     */
-    public Object execute(Connection connection, Consumer<SQLException> failBranch, Statement statement, Method method,
-            String sql, ServerWrites.Execution execution) throws Throwable {
+    /** The rule for a statement of this thread, or null if it may write. */
+    public WriteRule findRule() {
         Origin origin = findWatchedOrigin();
-        if (origin == INDEPENDENT) {
-            return execution.run();
-        }
-        if (Jdbc.isWrite(method, sql)) {
-            checkWrite();
-            Object result = execution.run();
-            if (Jdbc.seemsToWrite(sql, result)) {
-                noteWrite();
-            }
-            return result;
-        }
-        boolean refuses = refusesWrites(origin);
-        ServerWrites server = refuses || origin != null && origin.isOpen() || isSuspect(origin) && observations.admit()
-                ? ServerWrites.find(connection) : null;
-        if (server == null || sql == null) {
-            return execution.run();
-        }
-        boolean autoCommit = failBranch == null && connection.getAutoCommit();
-        if (refuses && autoCommit) {
-            return server.runReadOnly(execution, e -> refuseWrite());
-        }
-        ServerWrites.Observed observed = server.observe(statement, sql, autoCommit, execution);
-        if (observed.wrote() && refuses) {
-            SQLException refusal = refuseWrite();
-            if (failBranch != null) {
-                failBranch.accept(refusal);
-            } else {
-                connection.rollback();
-            }
-            throw refusal;
-        } else if (observed.wrote()) {
-            noteWrite();
-        }
-        return observed.result();
+        return origin == INDEPENDENT ? null : new Rule(origin);
     }
 
     /** The thread is about to change data. */
@@ -244,9 +248,15 @@ public final class WorkerWrites {
 
     /** Once for each kind and location. */
     private void report(String kind, Consumer<String> logger) {
-        String location = reported.size() < WARNINGS_MAX && walks.admit() ? findLocation() : null;
-        if (location != null && reported.add(kind + location)) {
+        if (reported.size() >= WARNINGS_MAX || !(repetitions.get() < REPETITIONS_MAX ? walks : laterWalks).admit()) {
+            return;
+        }
+        String location = findLocation();
+        if (reported.add(kind + location)) {
+            repetitions.set(0);
             logger.accept(location);
+        } else {
+            repetitions.incrementAndGet();
         }
     }
 

@@ -19,15 +19,28 @@ final class Doubts {
     }
 
     void report(StepMethod step, String reason) {
-        if (step.listNames().stream().anyMatch(reviewed::contains)) {
+        if (isReviewed(step)) {
             return;
+        } else if (!reviewed.isEmpty()) {
+            throw new AssentException("CONFLICT", describe(step, reason), null);
+        } else if (warned.add(describe(step, reason))) {
+            LOG.log(Level.WARNING, "Set assent.steps.reviewed=none to refuse this: {0}", describe(step, reason));
         }
-        String message = "the step " + step.name + " may have a wrong result: " + reason + ". If it is correct, list it in "
+    }
+
+    /** For a doubt that arises only after the step has committed. */
+    void warn(StepMethod step, String reason) {
+        if (!isReviewed(step) && warned.add(describe(step, reason))) {
+            LOG.log(Level.WARNING, "This may be a mistake: {0}", describe(step, reason));
+        }
+    }
+
+    private boolean isReviewed(StepMethod step) {
+        return step.listNames().stream().anyMatch(reviewed::contains);
+    }
+
+    private static String describe(StepMethod step, String reason) {
+        return "the step " + step.name + " may have a wrong result: " + reason + ". If it is correct, list it in "
                 + "assent.steps.reviewed";
-        if (!reviewed.isEmpty()) {
-            throw new AssentException("CONFLICT", message, null);
-        } else if (warned.add(message)) {
-            LOG.log(Level.WARNING, "Set assent.steps.reviewed=none to refuse this: {0}", message);
-        }
     }
 }

@@ -7,6 +7,7 @@ import java.util.Arrays;
 import java.util.Iterator;
 import java.util.List;
 import java.util.Set;
+import java.util.function.Supplier;
 import java.util.stream.Collectors;
 import org.springframework.asm.Type;
 import org.springframework.util.ClassUtils;
@@ -17,6 +18,7 @@ import org.springframework.util.ClassUtils;
  */
 final class PlainCalls {
     private static final StackWalker WALKER = StackWalker.getInstance(StackWalker.Option.RETAIN_CLASS_REFERENCE);
+    private static final ThreadLocal<Boolean> SKIPPED = ThreadLocal.withInitial(() -> false);
     /** The names and descriptors of the steps of a class. */
     private static final ClassValue<Set<String>> STEPS = new ClassValue<>() {
         @Override
@@ -44,8 +46,21 @@ final class PlainCalls {
     private PlainCalls() {
     }
 
+    /** For the library's own work below a callback, where no code of the application is on the stack. */
+    static <T> T skip(Supplier<T> work) {
+        SKIPPED.set(true);
+        try {
+            return work.get();
+        } finally {
+            SKIPPED.set(false);
+        }
+    }
+
     /** Null if there is none. */
     static String explain() {
+        if (SKIPPED.get()) {
+            return null;
+        }
         boolean suspect = CLASS_WALKER == null ? mayHavePlainCall(ClassLister.list())
                 : CLASS_WALKER.walk(frames -> mayHavePlainCall(frames.<Class<?>>map(StackFrame::getDeclaringClass).iterator()));
         StackFrame plain = suspect ? WALKER.walk(frames -> findPlainCall(frames.iterator())) : null;

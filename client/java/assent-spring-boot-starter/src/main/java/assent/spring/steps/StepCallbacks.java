@@ -55,7 +55,7 @@ final class StepCallbacks {
             StepScope.Database database) throws Throwable {
         StepMethod method = step.method;
         StepMethod.Callback callback = call.op().equals("cancel") ? method.cancel : method.confirm;
-        return runner.scope.run(method, null, callback.isolation(), () -> {
+        return runner.scope.runCallback(method, callback.isolation(), () -> {
             Guard.Verdict verdict = StepScope.enterGuard(step, call.xid(), call.branch(), call.op());
             boolean committed = verdict == Guard.Verdict.RUN;
             if ((verdict == Guard.Verdict.EMPTY || verdict == Guard.Verdict.NO_TRY)

@@ -27,6 +27,7 @@ final class StepRunner {
     final StepScope scope;
     final StepJson json;
     private final StepSettings settings;
+    private final Doubts doubts;
 
     /** Rolls the local transaction back, although the method has returned. */
     private static final class ErrorResult extends RuntimeException {
@@ -42,7 +43,8 @@ final class StepRunner {
         this.jta = jta;
         this.settings = settings;
         this.transactions = new StepTransactions(jta, settings.keys());
-        this.scope = new StepScope(jta, transactions, settings.findManager(), new Doubts(settings.listReviewed()));
+        this.doubts = new Doubts(settings.listReviewed());
+        this.scope = new StepScope(jta, transactions, settings.findManager(), doubts);
         this.json = new StepJson(settings.listModules());
         transactions.setCallerCheck(PlainCalls::explain);
     }
@@ -75,7 +77,7 @@ final class StepRunner {
                 }
             });
             String owner = register(step, attempt, arguments);
-            Object result = scope.run(method, attempt, method.isolation, () -> {
+            Object result = scope.runStep(method, attempt, () -> {
                 if (StepScope.enterGuard(step, owner, attempt.branch(), "try") != Guard.Verdict.RUN) {
                     throw new AssentException("TXN_DECIDED", "the step " + method.name + " does not run, because transaction "
                             + owner + " has been rolled back", null);
@@ -91,6 +93,10 @@ final class StepRunner {
             });
             if (StepScope.HAS_JPA) {
                 StepEntities.watchResult(method, result, settings.beans());
+            }
+            if (attempt.hasChangedSchema() && settings.contexts().isEmpty()) {
+                doubts.warn(method, "it has chosen a search path or database, but no StepContext bean passes a tenant on, so its "
+                        + "callbacks may use another one");
             }
             attempt.succeed();
             return result;
@@ -123,7 +129,7 @@ final class StepRunner {
                     + "thread has none, so nothing could compensate it. Call it within @Transactional, or from a request that "
                     + "has joined its caller's transaction; or declare requiresTransaction = false");
         }
-        return jta.isActive() ? call.proceed() : scope.run(step.method, null, step.method.isolation,
+        return jta.isActive() ? call.proceed() : scope.runStep(step.method, null,
                 () -> runMethod(step.method, StepTransactions.makeBranch(), call));
     }
 

@@ -74,8 +74,17 @@ final class StepScope {
         }
     }
 
-    /** Runs the work in a new transaction, which commits unless the work throws. {@code attempt} is null for a callback. */
-    <T> T run(StepMethod step, StepTransactions.Attempt attempt, int isolation, Work<T> work) throws Throwable {
+    /** Runs the work in a new transaction, which commits unless the work throws. {@code attempt} is null without a caller. */
+    <T> T runStep(StepMethod step, StepTransactions.Attempt attempt, Work<T> work) throws Throwable {
+        return run(step, attempt, step.isolation, false, work);
+    }
+
+    <T> T runCallback(StepMethod step, int isolation, Work<T> work) throws Throwable {
+        return run(step, null, isolation, true, work);
+    }
+
+    private <T> T run(StepMethod step, StepTransactions.Attempt attempt, int isolation, boolean isCallback, Work<T> work)
+            throws Throwable {
         DefaultTransactionDefinition definition = new DefaultTransactionDefinition();
         definition.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
         definition.setIsolationLevel(isolation);
@@ -87,7 +96,8 @@ final class StepScope {
         Map<Object, Object> views = HAS_JPA ? EntityManagers.unbindViews() : Map.of();
         CurrentStep enclosing = CurrentStep.CURRENT.get();
         try {
-            TransactionStatus status = manager.getTransaction(definition);
+            TransactionStatus status = isCallback ? PlainCalls.skip(() -> manager.getTransaction(definition))
+                    : manager.getTransaction(definition);
             T result;
             try {
                 transactions.enter(attempt, reason -> doubts.report(step, reason));

@@ -39,8 +39,8 @@ public final class AssentFeignCapability implements Capability {
         }
         String method = request.httpMethod().name();
         URI uri = parse(request.url());
-        AssentPropagation.Call call =
-                interceptor.beginCall(method, uri, find(request.headers(), AssentPropagation.TRANSACTION_HEADER));
+        AssentPropagation.Call call = interceptor.beginCall(method, uri, request.body() == null ? new byte[0] : request.body(),
+                find(request.headers(), AssentPropagation.TRANSACTION_HEADER));
         if (call == null) {
             String refusal = null;
             try {

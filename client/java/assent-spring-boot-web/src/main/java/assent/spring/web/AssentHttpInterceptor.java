@@ -32,7 +32,7 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
     @Override
     public ClientHttpResponse intercept(HttpRequest request, byte[] body, ClientHttpRequestExecution execution)
             throws IOException {
-        AssentPropagation.Call call = beginCall(request.getMethod().name(), request.getURI(),
+        AssentPropagation.Call call = beginCall(request.getMethod().name(), request.getURI(), body,
                 request.getHeaders().getFirst(AssentPropagation.TRANSACTION_HEADER));
         if (call == null) {
             String refusal = null;
@@ -60,8 +60,8 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
     }
 
     /** Null if the request takes no part, or if its {@code header} shows that the client has this interceptor twice. */
-    AssentPropagation.Call beginCall(String method, URI uri, String header) {
-        return joins(method, uri) && !propagation.isCalling(header) ? propagation.beginCall(method, uri) : null;
+    AssentPropagation.Call beginCall(String method, URI uri, byte[] body, String header) {
+        return joins(method, uri) && !propagation.isCalling(header) ? propagation.beginCall(method, uri, body) : null;
     }
 
     /** Whether the thread has a transaction of any manager, or may be working for one. */

@@ -18,7 +18,6 @@ import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.springframework.core.Ordered;
 import org.springframework.web.filter.OncePerRequestFilter;
-import org.springframework.web.util.ContentCachingResponseWrapper;
 
 /** Runs a request in the transaction of its caller. Other requests pass, unless their path requires one. */
 final class JoinFilter extends OncePerRequestFilter implements Ordered {
@@ -74,7 +73,8 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
             }
             joined = propagation.join(header, request.getHeader(AssentPropagation.CLUSTER_HEADER), request.getMethod(),
                     listTargets(request));
-            ContentCachingResponseWrapper buffer = new ContentCachingResponseWrapper(response);
+            joined.noteWrittenTables(request.getHeader(AssentPropagation.WRITTEN_TABLES_HEADER));
+            JoinedResponse buffer = new JoinedResponse(request, response, joined);
             try {
                 handle(joined, request, buffer, chain);
             } finally {
@@ -97,14 +97,12 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
         }
     }
 
-    private void handle(AssentPropagation.Joined joined, HttpServletRequest request, HttpServletResponse response,
+    private void handle(AssentPropagation.Joined joined, HttpServletRequest request, JoinedResponse response,
             FilterChain chain) throws ServletException, IOException, JoinException {
         try (JoinedSynchronizations synchronizations = new JoinedSynchronizations(joined, hooks)) {
             request.setAttribute(JoinedSynchronizations.ATTRIBUTE, synchronizations);
             chain.doFilter(new SynchronousRequest(request, joined), response);
-            if (response.getStatus() / 100 == 2) {
-                synchronizations.vote();
-            }
+            response.conclude(synchronizations);
         } finally {
             request.removeAttribute(JoinedSynchronizations.ATTRIBUTE);
             joined.checkDeadlock(); // replaces whatever the handler has made of it
@@ -122,6 +120,9 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
     private static void setVote(AssentPropagation.Joined joined, HttpServletResponse response) {
         if (joined != null && joined.voteHeader() != null) {
             response.setHeader(AssentPropagation.VOTE_HEADER, joined.voteHeader());
+        }
+        if (joined != null && joined.writtenTables() != null) {
+            response.setHeader(AssentPropagation.WRITTEN_TABLES_HEADER, joined.writtenTables());
         }
         if (joined != null && joined.hasRunStep()) {
             response.setHeader(AssentPropagation.RAN_STEP_HEADER, "true");

@@ -21,7 +21,8 @@ final class JoinedFlushInterceptor implements WebMvcConfigurer, HandlerIntercept
     @Override
     public void afterCompletion(HttpServletRequest request, HttpServletResponse response, Object handler, Exception error) {
         if (request.getAttribute(JoinedSynchronizations.ATTRIBUTE) instanceof JoinedSynchronizations synchronizations
-                && request.getDispatcherType() == DispatcherType.REQUEST && error == null && response.getStatus() / 100 == 2) {
+                && request.getDispatcherType() == DispatcherType.REQUEST && error == null
+                && JoinedResponse.isSuccess(response.getStatus())) {
             synchronizations.flush();
         }
     }

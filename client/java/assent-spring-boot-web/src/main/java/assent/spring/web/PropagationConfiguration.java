@@ -23,7 +23,7 @@ import org.springframework.core.type.AnnotatedTypeMetadata;
 public class PropagationConfiguration {
     /** The starter binds this too, and refuses a misspelt property. */
     public record Propagation(@DefaultValue List<String> key, @DefaultValue List<String> services, boolean join,
-            @DefaultValue List<String> required) {
+            @DefaultValue List<String> required, @DefaultValue("warn") AssentPropagation.UnseenWritePolicy unseenWrites) {
     }
 
     private static Propagation bind(Environment environment) {
@@ -31,10 +31,12 @@ public class PropagationConfiguration {
     }
 
     private static AssentPropagation createPropagation(ObjectProvider<AssentJta> jta, Environment environment) {
-        return new AssentPropagation(jta.getIfAvailable(() -> {
+        AssentPropagation propagation = new AssentPropagation(jta.getIfAvailable(() -> {
             throw new IllegalStateException("assent.propagation needs assent's transaction manager: set "
                     + "assent.datasource-resource to the name under which the database is registered, or assent.steps.url");
         }), bind(environment).key());
+        propagation.setUnseenWritePolicy(bind(environment).unseenWrites());
+        return propagation;
     }
 
     static final class CallsServices implements Condition {

@@ -1,0 +1,37 @@
+package assent.jta;
+
+import assent.jta.internal.WriteRule;
+import java.lang.System.Logger.Level;
+import java.sql.SQLException;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/** For a statement on a pool of assent that does not belong to the transaction of its thread. */
+record OutsideRule(AssentJta jta) implements WriteRule {
+    static final String REASON = "a connection or statement that was obtained outside the current transaction takes no part in "
+            + "it. Obtain it within the transaction";
+    private static final AtomicBoolean WARNED = new AtomicBoolean();
+
+    @Override
+    public boolean refusesWrites() {
+        return jta.isActive() && jta.refusesOutsideWrites();
+    }
+
+    @Override
+    public SQLException refuseWrite(SQLException cause) {
+        return new SQLException(REASON, "25000", cause);
+    }
+
+    @Override
+    public void noteWrite() {
+        if (jta.isActive()) {
+            jta.noteOutsideWrite(REASON);
+        }
+    }
+
+    @Override
+    public void noteUncheckedQuery() {
+        if (!WARNED.getAndSet(true)) {
+            AssentJta.LOG.log(Level.WARNING, "A query may call a function that writes, but {0}", REASON);
+        }
+    }
+}

@@ -1,0 +1,178 @@
+package assent.jta;
+
+import assent.jta.internal.Jdbc;
+import java.sql.Connection;
+import java.sql.PreparedStatement;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+
+/**
+ * The tables that one branch has used, and the writes of its transaction that it may have missed. PostgreSQL's locks name the
+ * tables, also behind views, functions and triggers. MariaDB and MySQL do not list theirs, so a database counts as one table.
+ */
+final class TableWatch {
+    private static final String TABLES = "select relnamespace::regnamespace || '.' || relname, "
+            + "bool_or(mode not in ('AccessShareLock', 'RowShareLock')) from pg_catalog.pg_locks "
+            + "join pg_catalog.pg_class c on c.oid = relation where pid = pg_backend_pid() and relkind in ('r', 'p', 'f') "
+            + "and relnamespace <> 'pg_catalog'::regnamespace and not starts_with(relname, 'assent_') group by 1";
+    /** These two forms only spare a warning: such a statement waits for the lock of a row that it would otherwise miss. */
+    private static final Pattern PLAIN_INSERT = Pattern.compile(Jdbc.LEADING + "insert\\b(?!.*\\b(?:select|ignore)\\b)");
+    private static final Pattern SIMPLE_CHANGE = Pattern.compile(Jdbc.LEADING + "(?:update|delete\\s+from)\\s+"
+            + "[`\"]?(\\w+)[`\"]?\\s(?!.*\\b(?:select|from|using|join|or)\\b).*?\\bwhere(\\s.*)");
+
+    private final UnseenWrites unseen;
+    private final Session session;
+    private final GlobalTransaction transaction;
+    private final Resource resource;
+    /** Null unless it is at MariaDB or MySQL. */
+    private final WriteWatch writeWatch;
+    /** The checksums of the writes that were hidden when a statement searched for rows. */
+    private final Set<String> missed = new HashSet<>();
+    /** MariaDB and MySQL: the words of those statements, for the writes of services that name tables. */
+    private final Set<String> words = new HashSet<>();
+    private long statements;
+    /** PostgreSQL's response since the last statement, or null. */
+    private Map<String, Boolean> locks;
+    private boolean hasOldSnapshot;
+    private boolean readOldSnapshot;
+
+    TableWatch(UnseenWrites unseen, Session session, GlobalTransaction transaction, Resource resource, WriteWatch writeWatch) {
+        this.unseen = unseen;
+        this.session = session;
+        this.transaction = transaction;
+        this.resource = resource;
+        this.writeWatch = writeWatch;
+    }
+
+    /** Whether it is a statement of the guard, the outbox or a savepoint's mark. */
+    static boolean isOwn(String sql) {
+        return sql != null && sql.contains("assent_");
+    }
+
+    static boolean isPlainInsert(String sql) {
+        return sql != null && PLAIN_INSERT.matcher(sql).lookingAt();
+    }
+
+    long countStatements() {
+        return statements;
+    }
+
+    /** Call it after each statement of the application. {@code result} is null after an error. */
+    void noteStatement(String sql, Object result) throws SQLException {
+        statements++;
+        locks = null;
+        Set<String> hidden = result == null ? Set.of() : unseen.listHidden(transaction);
+        if ((hasOldSnapshot || !hidden.isEmpty()) && !isOwn(sql) && !isPlainInsert(sql) && !changesRowByKey(sql, result)) {
+            missed.addAll(hidden);
+            readOldSnapshot |= hasOldSnapshot;
+            if (!session.isPostgresql()) {
+                words.addAll(UnseenWrites.listWords(sql));
+            }
+        }
+    }
+
+    /** Other work of its thread commits in the same database. */
+    void noteLaterCommit() throws SQLException {
+        hasOldSnapshot = hasOldSnapshot || statements > 0 && keepsSnapshot();
+    }
+
+    boolean keepsSnapshot() throws SQLException {
+        return session.driver.getTransactionIsolation() >= Connection.TRANSACTION_REPEATABLE_READ;
+    }
+
+    /** For each table that it has used, whether it has written. Only PostgreSQL needs no {@code wrote}. */
+    Map<String, Boolean> listTables(boolean wrote) throws SQLException {
+        if (!session.isPostgresql()) {
+            return Map.of(UnseenWrites.ANY, wrote);
+        } else if (locks == null || session.isExposed()) {
+            Map<String, Boolean> tables = new HashMap<>();
+            try (PreparedStatement statement = session.driver.prepareStatement(TABLES)) {
+                for (ResultSet rows = session.run(statement, statement::executeQuery); rows.next();) {
+                    tables.put(rows.getString(1), rows.getBoolean(2));
+                }
+            }
+            locks = tables;
+        }
+        return locks;
+    }
+
+    /** The checksums of the tables that it has written so far. */
+    List<String> listWrites() {
+        List<String> checksums = new ArrayList<>();
+        try {
+            // The application may be using the driver, as for COPY, which admits no other statement.
+            Map<String, Boolean> tables = session.isExposed() ? Map.of(UnseenWrites.ANY, true) : statements == 0 ? Map.of()
+                    : listTables(writeWatch == null || writeWatch.hasWritten());
+            for (Map.Entry<String, Boolean> table : tables.entrySet()) {
+                if (table.getValue()) {
+                    checksums.addAll(UnseenWrites.listChecksums(resource, session, removeSchema(table.getKey())));
+                }
+            }
+        } catch (SQLException e) { // the transaction is aborted, or a result is being streamed
+            checksums.add(UnseenWrites.ANY);
+        }
+        return checksums;
+    }
+
+    /** Call it after the application's last statement. It throws if a doubt is to be refused. */
+    void verify(boolean wrote) throws SQLException {
+        if (session.isExposed()) {
+            missed.addAll(unseen.listHidden(transaction));
+        }
+        if (readOldSnapshot) {
+            unseen.reportTable(resource, UnseenWrites.ANY);
+        } else if (!missed.isEmpty()) {
+            listTables(wrote).keySet().forEach(table -> words.add(removeSchema(table)));
+            if (!words.isEmpty()) {
+                unseen.compare(missed, resource, session, words);
+            }
+        }
+        List<String> writes = wrote && transaction.completion.isNested() ? listWrites() : List.of();
+        if (!writes.isEmpty()) {
+            transaction.votedWrites.addAll(writes);
+            unseen.checkCaches();
+        } else if (wrote) {
+            unseen.noteCommit(transaction, resource);
+        }
+    }
+
+    private static String removeSchema(String table) {
+        return table.substring(table.lastIndexOf('.') + 1);
+    }
+
+    private boolean changesRowByKey(String sql, Object result) throws SQLException {
+        boolean foundRow = result instanceof int[] counts ? Arrays.stream(counts).allMatch(count -> count == 1)
+                : result instanceof Number count && count.longValue() == 1;
+        Matcher change = SIMPLE_CHANGE.matcher(sql == null ? "" : sql);
+        if (!foundRow || !change.matches()) {
+            return false;
+        }
+        List<Pattern> key = resource.primaryKeys.get(change.group(1));
+        if (key == null) {
+            key = readPrimaryKey(change.group(1));
+            resource.primaryKeys.put(change.group(1), key);
+        }
+        return !key.isEmpty() && key.stream().allMatch(column -> column.matcher(change.group(2)).find());
+    }
+
+    /** For each column, the condition that compares it with one value. */
+    private List<Pattern> readPrimaryKey(String table) throws SQLException {
+        List<Pattern> key = new ArrayList<>();
+        try (ResultSet columns = session.driver.getMetaData().getPrimaryKeys(session.driver.getCatalog(), null, table)) {
+            while (columns.next()) {
+                key.add(Pattern.compile("(?i)(?:^|\\band)\\s+(?:\\w+\\.)?[`\"]?" + Pattern.quote(columns.getString("COLUMN_NAME"))
+                        + "[`\"]?\\s*=\\s*[?\\d']"));
+            }
+        }
+        return key;
+    }
+}

@@ -1,0 +1,170 @@
+package assent.jta;
+
+import assent.client.AssentException;
+import assent.jta.AssentPropagation.UnseenWritePolicy;
+import java.lang.System.Logger.Level;
+import java.nio.charset.StandardCharsets;
+import java.sql.SQLException;
+import java.util.Collection;
+import java.util.HashSet;
+import java.util.HexFormat;
+import java.util.List;
+import java.util.Locale;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.function.BooleanSupplier;
+import java.util.regex.MatchResult;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+import java.util.zip.CRC32;
+
+/**
+ * Judges work that may miss a write of its own transaction. Each request is a separate transaction in the database, so its
+ * writes stay invisible until the outermost transaction commits. The services pass each other the checksums of the tables that
+ * have such writes, as docs/reference/propagation.md specifies, and each {@link TableWatch} compares them with its own.
+ */
+final class UnseenWrites {
+    /** As a table, it stands for all of its database. As a checksum, it stands for all of any database. */
+    static final String ANY = "*";
+    private static final int CHECKSUMS_MAX = 200;
+    private static final Pattern CHECKSUM = Pattern.compile("[0-9a-f]{8}|\\*");
+    private static final Pattern WORD = Pattern.compile("[\\p{L}\\d_$]+");
+
+    /** The joined request that this thread serves, even while its transaction is suspended. */
+    private final ThreadLocal<GlobalTransaction> requests = new ThreadLocal<>();
+    private final Set<String> warned = ConcurrentHashMap.newKeySet();
+    private final List<BooleanSupplier> caches = new CopyOnWriteArrayList<>();
+    private volatile UnseenWritePolicy policy = UnseenWritePolicy.WARN;
+
+    void setPolicy(UnseenWritePolicy chosen) {
+        policy = chosen;
+    }
+
+    /** Null when the request has ended. */
+    void setRequest(GlobalTransaction request) {
+        requests.set(request);
+    }
+
+    void addCache(BooleanSupplier isUsed) {
+        caches.add(isUsed);
+    }
+
+    static Set<String> parse(String header) {
+        return header == null ? Set.of()
+                : CHECKSUM.matcher(header).results().map(MatchResult::group).collect(Collectors.toSet());
+    }
+
+    /** Null if there are none. */
+    static String format(Set<String> checksums) {
+        return checksums.isEmpty() ? null : checksums.size() > CHECKSUMS_MAX || checksums.contains(ANY) ? ANY
+                : String.join(",", checksums);
+    }
+
+    /** A service that has not registered its database cannot know the name that others use, so a table has two checksums. */
+    static List<String> listChecksums(Resource resource, Session session, String table) throws SQLException {
+        String database = (session.isPostgresql() ? "postgresql:" : "mysql:") + session.driver.getCatalog();
+        return Stream.of(resource.name(), database).map(name -> {
+            CRC32 crc = new CRC32();
+            crc.update((name + "/" + table.toLowerCase(Locale.ROOT)).getBytes(StandardCharsets.UTF_8));
+            return HexFormat.of().toHexDigits((int) crc.getValue());
+        }).toList();
+    }
+
+    /** The names of tables are among them. */
+    static List<String> listWords(String sql) {
+        return sql == null ? List.of() : WORD.matcher(sql).results().map(MatchResult::group).toList();
+    }
+
+    /** The checksums of the writes that a statement of {@code transaction}, which may be null, cannot see. */
+    Set<String> listHidden(GlobalTransaction transaction) {
+        GlobalTransaction owner = findOwner(transaction);
+        GlobalTransaction request = findSuspendedRequest(transaction);
+        Set<String> own = owner == null || policy == UnseenWritePolicy.ALLOW ? Set.of() : owner.hiddenWrites;
+        if (request == null) {
+            return own;
+        }
+        Set<String> all = request.listUncommittedWrites();
+        all.addAll(own);
+        return all;
+    }
+
+    /** Call it before a statement that is outside any branch. No lock outlives it, so only its text can name its tables. */
+    void checkAlone(Resource resource, Session session, String sql) throws SQLException {
+        GlobalTransaction request = findSuspendedRequest(null);
+        if (request == null || TableWatch.isOwn(sql)) {
+            return;
+        }
+        Pool.Lease lease = request.completion.findLease(resource);
+        if (!TableWatch.isPlainInsert(sql)) {
+            if (lease != null && !lease.tables().listWrites().isEmpty()) {
+                reportTable(resource, ANY);
+            }
+            compare(listHidden(null), resource, session, listWords(sql));
+        }
+        noteCommit(null, resource);
+    }
+
+    /** Work that has suspended a joined request commits by itself, which the request's snapshot does not show. */
+    void noteCommit(GlobalTransaction transaction, Resource resource) throws SQLException {
+        GlobalTransaction request = findSuspendedRequest(transaction);
+        Pool.Lease lease = request == null ? null : request.completion.findLease(resource);
+        if (lease != null) {
+            lease.tables().noteLaterCommit();
+        }
+    }
+
+    /** Reports the first of the tables that has a hidden write. */
+    void compare(Set<String> hidden, Resource resource, Session session, Collection<String> tables) throws SQLException {
+        Set<String> names = new HashSet<>(tables);
+        names.add(ANY);
+        for (String table : names) {
+            List<String> checksums = listChecksums(resource, session, table);
+            if (hidden.contains(ANY) ? table.equals(ANY) : hidden.contains(checksums.get(resource.seemsUnregistered() ? 1 : 0))) {
+                reportTable(resource, table);
+                return;
+            }
+        }
+    }
+
+    void reportTable(Resource resource, String table) {
+        report("a statement uses " + (table.equals(ANY) ? "" : "the table " + table + " of ") + resource.name() + ", and cannot "
+                + "see what another part of its transaction has written there. Each request, each step and each method with "
+                + "REQUIRES_NEW or NOT_SUPPORTED has its own transaction in the database. Do work that depends on a write in the "
+                + "same request and transaction");
+    }
+
+    /** A joined request has written. */
+    void checkCaches() {
+        if (caches.stream().anyMatch(BooleanSupplier::getAsBoolean)) {
+            report("a joined request writes, but Hibernate's second-level cache does not learn of the commit, and may keep the "
+                    + "old rows. Do not cache entities or queries that joined requests change");
+        }
+    }
+
+    private void report(String reason) {
+        String message = reason + ". If the work is correct, set assent.propagation.unseen-writes=allow";
+        if (policy == UnseenWritePolicy.REFUSE) {
+            AssentException refusal = new AssentException("CONFLICT", message, null);
+            if (requests.get() != null) { // its handler may hide the exception of work that has suspended it
+                requests.get().markForRollback(refusal);
+            }
+            throw refusal;
+        } else if (policy == UnseenWritePolicy.WARN && warned.add(message)) {
+            AssentJta.LOG.log(Level.WARNING, "Set assent.propagation.unseen-writes=refuse to refuse this: {0}", message);
+        }
+    }
+
+    private static GlobalTransaction findOwner(GlobalTransaction transaction) {
+        LocalStep step = transaction == null ? null : transaction.completion.step();
+        return step == null ? transaction : step.caller();
+    }
+
+    /** Without joining, its earlier transactional methods would have committed. {@link StepChecks} covers its steps. */
+    private GlobalTransaction findSuspendedRequest(GlobalTransaction transaction) {
+        GlobalTransaction request = requests.get();
+        return request != null && policy != UnseenWritePolicy.ALLOW && request != findOwner(transaction) && request.isActive()
+                ? request : null;
+    }
+}

@@ -1,0 +1,97 @@
+package assent.spring.web;
+
+import assent.jta.AssentPropagation;
+import assent.jta.JoinException;
+import jakarta.servlet.http.HttpServletRequest;
+import jakarta.servlet.http.HttpServletResponse;
+import java.net.URI;
+import org.springframework.web.util.ContentCachingResponseWrapper;
+
+/** The response to a joined request. It is held until the vote, and its status decides what becomes of the request's work. */
+final class JoinedResponse extends ContentCachingResponseWrapper {
+    private static final String HANDLER = "org.springframework.web.servlet.HandlerMapping.bestMatchingHandler";
+
+    private final HttpServletRequest request;
+    private final AssentPropagation.Joined joined;
+
+    JoinedResponse(HttpServletRequest request, HttpServletResponse response, AssentPropagation.Joined joined) {
+        super(response);
+        this.request = request;
+        this.joined = joined;
+    }
+
+    /** A 302 may as well lead to an error page. */
+    static boolean isSuccess(int status) {
+        return status / 100 == 2 || status == SC_SEE_OTHER;
+    }
+
+    /** The container would send it before the vote. */
+    @Override
+    public void sendRedirect(String location) {
+        sendRedirect(location, SC_FOUND, true);
+    }
+
+    /** This and the next two methods override those of Servlet 6.1. */
+    public void sendRedirect(String location, int status) {
+        sendRedirect(location, status, true);
+    }
+
+    public void sendRedirect(String location, boolean clearsBuffer) {
+        sendRedirect(location, SC_FOUND, clearsBuffer);
+    }
+
+    public void sendRedirect(String location, int status, boolean clearsBuffer) {
+        if (clearsBuffer) {
+            resetBuffer();
+        }
+        setStatus(status);
+        setHeader("Location", location);
+    }
+
+    /** Call it after the handler. It votes if the work is to commit, and lets a client go on where that is safe. */
+    void conclude(JoinedSynchronizations synchronizations) throws JoinException {
+        int status = getStatus();
+        if (status / 100 == 2) {
+            synchronizations.vote();
+        } else if (status == SC_UNAUTHORIZED) {
+            joined.decline();
+        } else if (AssentPropagation.isRedirect(status)) {
+            concludeRedirect(status, synchronizations);
+        }
+    }
+
+    private void concludeRedirect(int status, JoinedSynchronizations synchronizations) throws JoinException {
+        boolean keepsMethod = status >= SC_TEMPORARY_REDIRECT || AssentPropagation.isSafe(request.getMethod());
+        boolean mayBeLogin = (status == SC_FOUND || status == SC_SEE_OTHER) && request.getAttribute(HANDLER) == null;
+        boolean hasWork = joined.hasWork();
+        if (hasWork && status == SC_SEE_OTHER && !mayBeLogin) {
+            synchronizations.vote();
+            if (joined.writtenTables() == null && joined.outsideWrite() == null) { // the next request would not see its writes
+                permit("GET");
+            }
+        } else if (!hasWork && keepsMethod && !mayBeLogin) {
+            joined.decline();
+            permit(request.getMethod());
+        } else {
+            setHeader(AssentPropagation.REFUSAL_HEADER, "this redirect may stand for a login or a failure, so the request was "
+                    + "rolled back. Respond with 2xx or 303 after a success, or with 307 before any write");
+        }
+    }
+
+    /** Only for a target in this service, because the parameter is a signature. */
+    private void permit(String method) {
+        String location = getHeader("Location");
+        try {
+            URI own = URI.create(request.getRequestURL().toString());
+            URI target = location == null || location.contains("#") ? null
+                    : own.resolve(location.startsWith("?") ? own.getRawPath() + location : location);
+            if (target != null && own.getRawAuthority().equalsIgnoreCase(target.getRawAuthority())) {
+                String query = target.getRawQuery() == null ? "" : "?" + target.getRawQuery();
+                setHeader("Location", location + (query.isEmpty() ? "?" : "&")
+                        + joined.permitRedirect(method, target.getRawPath() + query));
+            }
+        } catch (IllegalArgumentException e) { // a client that follows it with the same header is refused
+            return;
+        }
+    }
+}
