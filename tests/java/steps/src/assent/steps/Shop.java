@@ -12,6 +12,7 @@ import jakarta.persistence.PersistenceContext;
 import jakarta.persistence.Table;
 import jakarta.servlet.Filter;
 import java.math.BigDecimal;
+import java.sql.Timestamp;
 import java.time.OffsetDateTime;
 import java.util.List;
 import java.util.Map;
@@ -39,6 +40,8 @@ import org.springframework.security.config.annotation.web.builders.HttpSecurity;
 import org.springframework.security.web.SecurityFilterChain;
 import org.springframework.transaction.annotation.Isolation;
 import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.event.TransactionPhase;
+import org.springframework.transaction.event.TransactionalEventListener;
 import org.springframework.web.bind.annotation.ExceptionHandler;
 import org.springframework.web.bind.annotation.PathVariable;
 import org.springframework.web.bind.annotation.RequestMapping;
@@ -67,7 +70,11 @@ class Shop {
     record Receipt(long count, String id) {
     }
 
-    record Order(BigDecimal price, long serial, OffsetDateTime time, Set<String> tags, Map<Integer, List<Note>> notes) {
+    record BeforeCommit(Code code) {
+    }
+
+    record Order(BigDecimal price, long serial, OffsetDateTime time, Set<String> tags, Map<Integer, List<Note>> notes,
+            Timestamp stamp) {
     }
 
     /** It has neither getters nor {@code equals}. */
@@ -150,6 +157,15 @@ class Shop {
         return StepContext.of(TENANT);
     }
 
+    @TransactionalEventListener(phase = TransactionPhase.BEFORE_COMMIT)
+    void runBeforeCommit(BeforeCommit event) {
+        run(event.code);
+    }
+
+    @TransactionalEventListener(phase = TransactionPhase.AFTER_ROLLBACK)
+    void noteRollback(Receipt event) {
+    }
+
     @Bean
     RestTemplate http() {
         return new RestTemplate();
@@ -206,6 +222,29 @@ class Shop {
         private void free(int account, Way way) {
             add(account, 10, way);
             listEvents(account).add("free");
+        }
+
+        @TccStep(confirm = "book", cancel = "drop")
+        public void promise(int account, int script) {
+        }
+
+        void book(int account, int script) {
+            Account loaded = load(account);
+            runScript(script);
+            loaded.balance += 10;
+        }
+
+        void drop(int account, int script) {
+        }
+
+        @SagaStep(compensate = "undoDelegated")
+        public int delegate(int script, int undoScript) {
+            runScript(script);
+            return 0;
+        }
+
+        void undoDelegated(int script, int undoScript) {
+            runScript(undoScript);
         }
 
         @SagaStep(compensate = "undoScripted")

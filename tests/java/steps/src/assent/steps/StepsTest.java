@@ -8,6 +8,7 @@ import static assent.steps.Service.openAccount;
 import static assent.steps.Service.readBalance;
 import static assent.steps.Shop.listEvents;
 import static assent.steps.Shop.store;
+import static org.junit.jupiter.api.Assertions.assertAll;
 import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
@@ -35,6 +36,7 @@ import java.net.http.HttpResponse;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.sql.Savepoint;
+import java.sql.Timestamp;
 import java.time.OffsetDateTime;
 import java.util.ArrayList;
 import java.util.List;
@@ -255,6 +257,12 @@ class StepsTest {
                     connection.rollback(connection.setSavepoint());
                 }
             }),
+            works("an interrupted thread", -1, "", "give 1", (s, a, b) -> {
+                s.stock.take(a, 1, Way.JDBC);
+                if (!s.jta.isJoined()) {
+                    Thread.currentThread().interrupt();
+                }
+            }),
             works("Propagation.NESTED", 0, "", "", (s, a, b) -> {
                 TransactionTemplate nested = new TransactionTemplate(s.context.getBean(PlatformTransactionManager.class));
                 nested.setPropagationBehavior(TransactionDefinition.PROPAGATION_NESTED);
@@ -385,6 +393,7 @@ class StepsTest {
         } else {
             assertRefused(situation.refusal, transaction);
         }
+        assertEquals(!joined && situation.name.contains("interrupted"), Thread.interrupted());
         if (isKnown(ROOT.get())) {
             awaitEnd(ROOT.get());
         }
@@ -629,9 +638,11 @@ class StepsTest {
             CLIENT.post("/resource/" + resource + "/test", Map.of());
             try (Service s = new Service(database,
                     IntStream.concat(IntStream.of(Service.findFreePort()), IntStream.of(ports)).toArray(),
-                    "assent.datasource-resource=" + resource, "assent.steps.reviewed=take")) {
+                    "assent.datasource-resource=" + resource, "assent.steps.reviewed=take",
+                    "spring.jpa.open-in-view=" + resource.equals("bank-b"), "spring.datasource.hikari.maximum-pool-size=4")) {
                 checkDoubts(s, resource.equals("bank-a"));
-                new UnseenWriteChecks(s, SERVICES.get(resource.equals("bank-a") ? 0 : 1)).run();
+                assertAll(new UnseenWriteChecks(s, SERVICES.get(resource.equals("bank-a") ? 0 : 1))::run,
+                        new LateCommitChecks(s)::run, new StepResultChecks(s)::run);
                 int account = openAccount(database);
                 int other = openAccount(database);
                 for (Way way : Way.values()) {
@@ -770,7 +781,8 @@ class StepsTest {
         int account = openAccount(POSTGRESQL);
         Shop.Order order = new Shop.Order(new BigDecimal("12345678901234567890.10"), Long.MAX_VALUE,
                 OffsetDateTime.parse("2026-03-29T02:30:00.000000001+05:45"), Set.of("a"),
-                Map.of(7, List.of(Shop.Note.of("\u0000\"\n\u00e9\ud83d\ude00"))));
+                Map.of(7, List.of(Shop.Note.of("\u0000\"\n\u00e9\ud83d\ude00"))),
+                Timestamp.valueOf("2026-03-29 12:00:00.123456"));
         awaitEnd(mixed.run(false, () -> mixed.stock.pass(account, order, "text")));
         assertEquals(List.of(order.toString()), listEvents(account));
     }

@@ -68,6 +68,10 @@ record UnseenWriteChecks(Service s, Service reader) {
         assertEquals(1, listWarnings(sequence, sequence).size());
         setPolicy(UnseenWritePolicy.ALLOW);
         sequence.run();
+        assertRefused("REQUIRES_NEW needs a lock", () -> s.run(true, () -> send(() -> {
+            write.run();
+            runApart(TransactionDefinition.PROPAGATION_REQUIRES_NEW, write);
+        })));
         setPolicy(UnseenWritePolicy.REFUSE);
         try {
             checkRefusals(write, read, account, other);
@@ -85,11 +89,12 @@ record UnseenWriteChecks(Service s, Service reader) {
             if (s.database.startsWith("jdbc:postgresql")) {
                 s.run(true, () -> send(() -> s.jdbc().update("insert into entry values (2)"), read));
             } else {
-                assertRefused(CAUSE, () -> s.run(true, () -> send(() -> {
+                assertRefused("from the snapshot", () -> s.run(true, () -> send(() -> s.run(true, () -> {
                     read.run();
                     runApart(TransactionDefinition.PROPAGATION_REQUIRES_NEW, () -> s.stock.add(other, 0, Way.JDBC));
                     read.run();
-                })));
+                    write.run();
+                }))));
             }
             assertEquals(List.of(6L, 1L), List.of(readBalance(s.database, account), readBalance(s.database, other)));
         } finally {

@@ -30,6 +30,7 @@ final class GuardRows {
     private static final String INSERT_BOTH = "with scoped as (" + INSERT + OR_LOCK + "), plain as (insert into assent_branch "
             + "(state, token, xid, branch) select ?, ?, ?, ? from scoped where state in (" + SHARED + ", " + UNBOUND + ") "
             + OR_LOCK + ") select * from scoped left join plain on true";
+    private static final String AND_LOCK = " and pg_advisory_xact_lock(hashtext('assent confirms'), hashtext(xid))::text = ''";
     private static final Set<String> PRODUCTS = Set.of("PostgreSQL", "MariaDB", "MySQL");
 
     /** {@code found} is false if the row did not exist before this call. {@code next} was read with it, or is null. */
@@ -82,7 +83,7 @@ final class GuardRows {
             case "cancel", "compensate" -> TOMBSTONE;
             default -> throw new IllegalArgumentException("Assent-Op: the guard does not know '" + call.op() + "'");
         };
-        if (first == UNBOUND && scopedKey == null && call.token() == 0 && replaceState(TRIED, sign * CONFIRMED)) {
+        if (first == UNBOUND && scopedKey == null && call.token() == 0 && confirmInTurn()) {
             return Verdict.RUN;
         }
         lock(first);
@@ -138,7 +139,7 @@ final class GuardRows {
 
     /** The last statement before the commit. It fails if the transaction was rolled back during the work. */
     void markFinished() throws SQLException {
-        if (!replaceState(-targetState(), targetState())) {
+        if (!replaceState(-targetState(), targetState(), "")) {
             throw new SQLException("the local transaction of branch " + call.branch() + " of " + call.xid()
                     + " was rolled back before its work had finished");
         }
@@ -152,9 +153,21 @@ final class GuardRows {
         };
     }
 
-    private boolean replaceState(int expected, int state) throws SQLException {
+    /**
+     * The cluster sends the confirms of a transaction in parallel, but its steps ran one after another and may share rows. So
+     * each confirm first takes a lock of the transaction: an advisory one, or that of the first row among its steps.
+     */
+    private boolean confirmInTurn() throws SQLException {
+        if (!postgresql) {
+            execute("select state, token, calls from assent_branch where xid = ? and branch >= 'step-' order by branch limit 1 "
+                    + "for update", call.xid());
+        }
+        return replaceState(TRIED, sign * CONFIRMED, postgresql ? AND_LOCK : "");
+    }
+
+    private boolean replaceState(int expected, int state, String condition) throws SQLException {
         try (PreparedStatement statement = connection.prepareStatement(SQL_MARK + "update assent_branch set state = ?, "
-                + "update_time = current_timestamp(6) where xid = ? and branch = ? and state = ?")) {
+                + "update_time = current_timestamp(6) where xid = ? and branch = ? and state = ?" + condition)) {
             statement.setInt(1, state);
             statement.setString(2, shared || scopedKey == null ? call.xid() : scopedKey);
             statement.setString(3, call.branch());

@@ -18,6 +18,7 @@ import jakarta.transaction.Transaction;
 import jakarta.transaction.TransactionManager;
 import jakarta.transaction.TransactionSynchronizationRegistry;
 import jakarta.transaction.UserTransaction;
+import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -187,6 +188,32 @@ public final class AssentJta
     /** Not part of the API. It is called once in each new transaction, and must not throw. */
     public void addBeginListener(Consumer<AssentJta> listener) {
         beginListeners.add(listener);
+    }
+
+    /** Not part of the API. Reports work of a joined request that may be wrong. Throws if that is to be refused. */
+    public void reportLateCommit(String reason) {
+        unseenWrites.report(reason);
+    }
+
+    /** Not part of the API. Whether the thread's transaction is that of a joined request, a step or the guard. */
+    public boolean isLibraryTransaction() {
+        return isJoined() || isInStep() || isActive() && activeTransaction().isOfGuard;
+    }
+
+    /** Not part of the API. An estimate for the thread's transaction. */
+    public boolean hasChangedRows() {
+        return requireTransaction().listTableWatches().stream().anyMatch(TableWatch::hasChangedRows);
+    }
+
+    /** Not part of the API. An outermost transactional method of the thread's joined request begins or ends. */
+    public void noteMethodBoundary() {
+        for (TableWatch tables : requireTransaction().listTableWatches()) {
+            try {
+                tables.noteMethodBoundary();
+            } catch (SQLException e) {
+                markForRollback(e);
+            }
+        }
     }
 
     /** Not part of the API. While {@code isUsed} holds, a cache keeps rows that it evicts only when it learns of a commit. */

@@ -97,6 +97,9 @@ public final class AssentPropagation {
     /** Not part of the API. A request that may change data goes to a service that joins, but without a transaction. */
     public void noteOutsideCall(String origin) {
         jta.framework().noteOutsideCall(origin);
+        if (jta.isInStep()) {
+            jta.activeTransaction().completion.step().doubt().noteOutsideCall(origin);
+        }
         try {
             jta.framework().workerWrites().checkWrite();
         } catch (SQLException e) {
@@ -350,6 +353,11 @@ public final class AssentPropagation {
             return jta.currentTransaction() != transaction || !transaction.completion.children().isEmpty()
                     || transaction.completion.branches().stream().anyMatch(branch -> branch.lease == null)
                     || !transaction.listOwnWrites().isEmpty();
+        }
+
+        /** Not part of the API. Reports work that may be wrong because it commits late. Throws if that is to be refused. */
+        public void reportLateCommit(String reason) {
+            jta.reportLateCommit(reason);
         }
 
         /** Call it before {@link #rollBack} if the response is a 401 or a redirect. The same header may then come again. */

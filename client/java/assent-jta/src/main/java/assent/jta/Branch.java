@@ -104,6 +104,10 @@ final class Branch {
         return !commit && code == XAException.XAER_NOTA ? Ending.AS_DECIDED : Ending.PENDING;
     }
 
+    boolean hasLocked() {
+        return lease != null && lease.tables().hasLocked();
+    }
+
     /** Whether a failed commit has left nothing to commit. Drivers use the same errors for a lost connection. */
     boolean hasVanished() {
         try {

@@ -14,6 +14,7 @@ import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.Deque;
 import java.util.EnumSet;
 import java.util.HashMap;
@@ -297,7 +298,7 @@ final class Completion {
             report(endings);
         };
         // Other services hold locks, or may still receive a request.
-        boolean urgent = !found.isEmpty() || !children.isEmpty() || flag != null || isDeclined();
+        boolean urgent = !found.isEmpty() || !children.isEmpty() || flag != null || nested && nesting.mayBeRepeated();
         if (begun && !urgent) {
             jta.sendLater(tell);
         }
@@ -473,7 +474,8 @@ final class Completion {
     private void commitPrepared() throws XAException {
         Map<Branch, Ending> endings = new HashMap<>();
         Exception cause = null;
-        for (Branch branch : registered) {
+        // An explicit lock may protect the work in another database, so its branch commits last.
+        for (Branch branch : registered.stream().sorted(Comparator.comparing(Branch::hasLocked)).toList()) {
             Ending ending = branch.finish(true);
             if (branch.application && ending == Ending.PENDING && branch.hasVanished()) {
                 ending = Ending.UNVERIFIED;

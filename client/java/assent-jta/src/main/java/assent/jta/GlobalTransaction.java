@@ -2,6 +2,7 @@ package assent.jta;
 
 import assent.client.AssentException;
 import assent.client.internal.CallThreads;
+import assent.client.internal.GuardBegin;
 import assent.jta.Statistics.Outcome;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
@@ -35,8 +36,12 @@ final class GlobalTransaction implements Transaction {
     final Completion completion;
     /** Null unless it is the transaction of a guard. */
     final GuardedCall guarded;
+    /** Also if it behaves as an ordinary transaction. */
+    final boolean isOfGuard = GuardBegin.isRunning();
     /** Whether a step, or a request with one, was called while it was the thread's transaction. */
     volatile boolean hasCalledStep;
+    /** The same for any step, and any request that may have changed data. */
+    volatile boolean hasCalledOthers;
     /** While it is set, its prepared queries at MariaDB and MySQL lock their rows, and so bypass the snapshot. */
     volatile boolean readsLatest;
     /** Whether it had entities when it called a step. Their changes may reach any database later. */
@@ -116,6 +121,7 @@ final class GlobalTransaction implements Transaction {
 
     /** A step or a request is called while it is the thread's transaction. */
     void markCall(Savepoints.Crossing kind) {
+        hasCalledOthers = true;
         hasCalledStep |= kind == Savepoints.Crossing.STEP;
         for (Branch branch : completion.branches()) {
             if (branch.lease != null) {
@@ -132,8 +138,12 @@ final class GlobalTransaction implements Transaction {
     }
 
     List<String> listOwnWrites() {
+        return listTableWatches().stream().flatMap(tables -> tables.listWrites().stream()).toList();
+    }
+
+    List<TableWatch> listTableWatches() {
         return completion.branches().stream().filter(branch -> branch.lease != null && !branch.lease.isReleased())
-                .flatMap(branch -> branch.lease.tables().listWrites().stream()).toList();
+                .map(branch -> branch.lease.tables()).toList();
     }
 
     void recordDeadlock(AssentException cause) {
@@ -189,6 +199,7 @@ final class GlobalTransaction implements Transaction {
     @Override
     public void commit()
             throws RollbackException, HeuristicMixedException, HeuristicRollbackException, SystemException {
+        boolean interrupted = Thread.interrupted();
         try {
             delegate.commit();
         } catch (RollbackException e) {
@@ -196,12 +207,26 @@ final class GlobalTransaction implements Transaction {
                 throw e;
             }
             throw (HeuristicMixedException) new HeuristicMixedException(incompleteRollback.getMessage()).initCause(e);
+        } finally {
+            restoreInterrupt(interrupted);
+        }
+    }
+
+    /** The client sends nothing from an interrupted thread, but the cluster must learn the end of a transaction. */
+    private static void restoreInterrupt(boolean interrupted) {
+        if (interrupted) {
+            Thread.currentThread().interrupt();
         }
     }
 
     @Override
     public void rollback() throws SystemException {
-        delegate.rollback();
+        boolean interrupted = Thread.interrupted();
+        try {
+            delegate.rollback();
+        } finally {
+            restoreInterrupt(interrupted);
+        }
         if (incompleteRollback != null) {
             throw AssentJta.systemError(incompleteRollback.getMessage(), incompleteRollback);
         }

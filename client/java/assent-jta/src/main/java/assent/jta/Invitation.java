@@ -48,8 +48,8 @@ record Invitation(String xid, String parent, String incarnation, long timeoutMs,
             }
         }
         throw new JoinException(403, "cannot join the transaction: the signature of Assent-Transaction does not match: "
-                + "check the key, and that no proxy rewrites the path. A client must not follow the redirect of a login, or of a "
-                + "request that has written", null);
+                + "check the key, and that no proxy or interceptor rewrites the path or query. A client must not follow the "
+                + "redirect of a login, or of a request that has written", null);
     }
 
     /** The query parameter that makes {@code header} valid for a further target. Many clients follow a redirect with it. */

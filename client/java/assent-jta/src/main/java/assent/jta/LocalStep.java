@@ -1,10 +1,10 @@
 package assent.jta;
 
+import assent.jta.internal.Doubt;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
-import java.util.function.Consumer;
 
 /**
  * Marks the local transaction of a step or of its callback, which writes to one database and needs no cluster. For a callback,
@@ -13,9 +13,8 @@ import java.util.function.Consumer;
  * @param caller the transaction to which further steps and requests belong
  * @param enclosing the transaction that this one has suspended
  * @param owner the xid of the outermost transaction
- * @param doubt takes the reason why the step's result may be wrong, and throws if that is to be refused
  */
-record LocalStep(GlobalTransaction caller, GlobalTransaction enclosing, String owner, Consumer<String> doubt) {
+record LocalStep(GlobalTransaction caller, GlobalTransaction enclosing, String owner, Doubt doubt) {
     /** The transactions that cannot proceed until the step has ended. */
     List<GlobalTransaction> listSuspended() {
         List<GlobalTransaction> suspended = new ArrayList<>();

@@ -54,6 +54,8 @@ final class LockWatch implements AutoCloseable {
     private final String xid;
     /** The sessions that wait for this one within the process. */
     private final Set<Long> suspended;
+    private final GlobalTransaction request;
+    private final boolean isStep;
     private final CountDownLatch ended = new CountDownLatch(1);
     private final Future<?> timer;
     private XAConnection link;
@@ -62,14 +64,22 @@ final class LockWatch implements AutoCloseable {
     private Set<String> blockers = Set.of();
     private Set<String> candidates = Set.of();
 
-    LockWatch(AssentJta jta, XADataSource database, Pool.Lease lease, Completion completion) {
-        LocalStep step = completion.step();
+    /** {@code request} is the joined request that this thread has suspended, or null. */
+    LockWatch(AssentJta jta, XADataSource database, Pool.Lease lease, Completion own, GlobalTransaction request) {
+        LocalStep step = own.step();
+        Completion completion = request == null ? own : request.completion;
         this.client = jta.client();
         this.database = database;
         this.lease = lease;
-        this.xid = step != null ? (step.caller().completion.simulation() == null ? step.owner() : null)
+        this.xid = step != null && request == null ? (step.caller().completion.simulation() == null ? step.owner() : null)
                 : completion.isDeferred() ? completion.nesting().invitation.parent() : completion.xid();
-        this.suspended = step == null ? Set.of() : step.listSuspendedSessions(lease.resource());
+        this.suspended = step == null ? new HashSet<>() : step.listSuspendedSessions(lease.resource());
+        this.request = request;
+        this.isStep = step != null;
+        Pool.Lease held = request == null ? null : completion.findLease(lease.resource());
+        if (held != null && held.serverId() != 0) {
+            suspended.add(held.serverId());
+        }
         this.timer = jta.schedule(() -> AssentJta.daemons("locks").newThread(this::watch).start(), FIRST_POLL);
     }
 
@@ -96,7 +106,7 @@ final class LockWatch implements AutoCloseable {
                 }
             }
             if (ended.getCount() > 0) {
-                lease.endDeadlock(cause);
+                lease.endDeadlock(cause, request);
             }
         } catch (SQLException | InterruptedException | RuntimeException e) { // the timeout still ends the wait
             AssentJta.LOG.log(Level.DEBUG, "Cannot find out what a statement of " + xid + " waits for", e);
@@ -107,8 +117,9 @@ final class LockWatch implements AutoCloseable {
     private String findDeadlock() throws SQLException {
         if (!suspended.isEmpty() && listBlockers(lease.isPostgresql() ? POSTGRESQL_SESSIONS
                 : composeInnodbQuery("trx_mysql_thread_id")).stream().map(Long::valueOf).anyMatch(suspended::contains)) {
-            return "a step needs a lock that its caller holds. A step runs in its own database transaction, so its caller must "
-                    + "not lock or change the same rows";
+            return isStep ? "a step needs a lock that its caller holds. A step runs in its own database transaction, so its "
+                    + "caller must not lock or change the same rows" : "a method with REQUIRES_NEW needs a lock that its joined "
+                    + "request holds until the end, even after the method that took it. Change that row in one of them only";
         }
         return !isBlockedByRelative() ? null : "a statement needs a lock that an earlier request of the same transaction holds "
                 + "until the end. Change a row in one request only";

@@ -68,6 +68,11 @@ final class Nesting {
         return hasParentSteps;
     }
 
+    /** Whether the caller may commit although this request rolls back, so that the cluster must learn that at once. */
+    boolean mayBeRepeated() {
+        return declined || !xid.equals(invitation.xid());
+    }
+
     JsonNode begin(long timeoutMs) {
         if (needsClaim()) {
             register(Map.of("branch", xid));

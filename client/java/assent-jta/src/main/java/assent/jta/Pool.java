@@ -1,6 +1,7 @@
 package assent.jta;
 
 import assent.client.AssentException;
+import assent.jta.internal.Jdbc;
 import assent.jta.internal.ServerWrites;
 import io.agroal.pool.ConnectionHandler;
 import io.agroal.pool.wrapper.ConnectionWrapper;
@@ -10,6 +11,7 @@ import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.sql.Statement;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Set;
@@ -141,8 +143,8 @@ final class Pool {
             this.session = Session.of(connection);
             this.fence = new Fence(session);
             this.writeWatch = session.isMysql() ? new WriteWatch(session) : null;
-            this.tables = new TableWatch(jta.unseenWrites(), session, transaction, resource, writeWatch);
-            this.stepChecks = new StepChecks(tables, transaction, resource);
+            this.tables = new TableWatch(jta, session, transaction, resource, writeWatch);
+            this.stepChecks = new StepChecks(session, tables, transaction, resource);
         }
 
         private void start(ConnectionWrapper borrowed) throws SQLException, SystemException {
@@ -188,20 +190,26 @@ final class Pool {
             return session.isPostgresql() && !voting && fence.isCarriedBy(sql) ? fence : null;
         }
 
-        Object execute(String sql, Session.Execution<Object, Throwable> execution) throws Throwable {
+        Object execute(String sql, Statement statement, Session.Execution<Object, Throwable> execution) throws Throwable {
             protect(sql);
             Completion completion = transaction.completion;
-            boolean mayDeadlock = completion.spansServices() || completion.step() != null && completion.step().caller() != null;
+            GlobalTransaction request = jta.unseenWrites().findSuspendedRequest(transaction);
+            boolean mayDeadlock = request != null || completion.spansServices()
+                    || completion.step() != null && completion.step().caller() != null;
             LockWatch watch = mayDeadlock && (session.isPostgresql() || session.isMysql())
-                    ? new LockWatch(jta, target, this, completion) : null;
+                    ? new LockWatch(jta, target, this, completion, request) : null;
             try (watch) {
                 if (writeWatch != null && !branch.id.isLocal() && completion.isNested()) {
                     writeWatch.noteStatement(sql);
                 } else if (writeWatch != null && branch.id.isLocal() && (needsReadOnlyVote() || savepoints.mayExist())) {
                     writeWatch.startCounting();
                 }
+                if (!voting && !Session.isGuards(sql)) {
+                    stepChecks.prepareStatement(sql);
+                }
                 Object result = execution.run();
-                noteStatement(sql, result, null);
+                boolean hasCount = Boolean.FALSE.equals(result) && Jdbc.startsWithWrite(sql) && sql.indexOf(';') < 0;
+                noteStatement(sql, hasCount ? (Object) statement.getUpdateCount() : result, null);
                 if (writeWatch != null) {
                     writeWatch.noteResult(sql, result);
                 }
@@ -222,7 +230,7 @@ final class Pool {
         }
 
         private void noteStatement(String sql, Object result, SQLException error) throws SQLException {
-            if (!voting) {
+            if (!voting && !Session.isGuards(sql)) {
                 tables.noteStatement(sql, result);
                 stepChecks.noteStatement(sql, error);
             }
@@ -287,10 +295,13 @@ final class Pool {
         }
 
         /** From another thread: the running statement waits for a lock that is held until the transaction has ended. */
-        void endDeadlock(String cause) {
+        void endDeadlock(String cause, GlobalTransaction request) {
             String reason = "deadlock at " + resource.name() + ": " + cause;
             deadlock = new SQLException(reason, "40000");
             transaction.recordDeadlock(new AssentException("CONFLICT", reason, null));
+            if (request != null) { // its response names the cause
+                request.recordDeadlock(transaction.deadlock());
+            }
             interrupt();
         }
 
@@ -352,6 +363,13 @@ final class Pool {
          */
         Vote vote(boolean guard, String xid, String name) throws SQLException {
             Vote vote = determineVote(guard, xid, name);
+            if (vote == Vote.READ && transaction.completion.isNested() && tables.holdsExplicitLock()) {
+                if (branch.id.isLocal()) {
+                    tables.reportLock();
+                } else {
+                    vote = Vote.WROTE; // a prepared branch keeps the lock until the caller's end
+                }
+            }
             stepChecks.verify(vote == Vote.WROTE);
             tables.verify(vote == Vote.WROTE);
             transaction.hasChangedSchema |= session.hasChangedSchema();

@@ -23,6 +23,7 @@ import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.logging.Logger;
 import javax.sql.XADataSource;
 
@@ -33,12 +34,14 @@ import javax.sql.XADataSource;
  */
 final class PoolDataSource implements AgroalDataSource {
     private static final Duration ACQUISITION_TIMEOUT = Duration.ofSeconds(30);
+    private static final long RESERVE_POLL_MS = 5;
 
     private final AssentJta jta;
     private final String name;
     private final Pool pool;
     private final int maxSize;
     private final Semaphore permits;
+    private final AtomicBoolean usesReserve = new AtomicBoolean();
     private final AgroalDataSource agroal;
     private final Map<Session, ConnectionHandler> borrowed = new ConcurrentHashMap<>();
 
@@ -103,13 +106,15 @@ final class PoolDataSource implements AgroalDataSource {
     }
 
     private ConnectionWrapper borrow(GlobalTransaction transaction) throws SQLException {
-        acquirePermit(transaction == null ? Long.MAX_VALUE : transaction.completion.remainingNanos());
+        LocalStep step = transaction == null ? null : transaction.completion.step();
+        acquirePermit(transaction == null ? Long.MAX_VALUE : transaction.completion.remainingNanos(),
+                step != null && step.listSuspended().stream().anyMatch(caller -> pool.findLease(caller) != null));
         ConnectionWrapper connection = null;
         try {
             connection = (ConnectionWrapper) agroal.getConnection();
         } finally {
             if (connection == null) {
-                permits.release();
+                returnPermit();
             }
         }
         Session session = Session.of(connection.getHandler().rawConnection());
@@ -124,10 +129,11 @@ final class PoolDataSource implements AgroalDataSource {
         return connection;
     }
 
-    private void acquirePermit(long transactionNanos) throws SQLException {
+    private void acquirePermit(long transactionNanos, boolean holdsAnother) throws SQLException {
         long limit = ACQUISITION_TIMEOUT.toNanos();
         try {
-            if (!permits.tryAcquire(Math.min(limit, transactionNanos), TimeUnit.NANOSECONDS)) {
+            long wait = Math.min(limit, transactionNanos);
+            if (holdsAnother ? !acquirePermitOrReserve(wait) : !permits.tryAcquire(wait, TimeUnit.NANOSECONDS)) {
                 throw new SQLTransientConnectionException("all " + maxSize + " connections of " + name + " were in use "
                         + (transactionNanos < limit ? "until the transaction timed out"
                                 : "for " + ACQUISITION_TIMEOUT.toSeconds() + " s"));
@@ -135,6 +141,25 @@ final class PoolDataSource implements AgroalDataSource {
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
             throw new SQLException("interrupted while waiting for a connection of " + name, e);
+        }
+    }
+
+    /** All connections may belong to callers that wait for their steps, so one step at a time may exceed the limit. */
+    private boolean acquirePermitOrReserve(long waitNanos) throws InterruptedException {
+        for (long deadline = System.nanoTime() + waitNanos; !permits.tryAcquire(RESERVE_POLL_MS, TimeUnit.MILLISECONDS);) {
+            if (usesReserve.compareAndSet(false, true)) {
+                agroal.getConfiguration().connectionPoolConfiguration().setMaxSize(maxSize + 1);
+                return true;
+            } else if (System.nanoTime() - deadline >= 0) {
+                return false;
+            }
+        }
+        return true;
+    }
+
+    private void returnPermit() {
+        if (!usesReserve.compareAndSet(true, false)) {
+            permits.release();
         }
     }
 
@@ -253,7 +278,7 @@ final class PoolDataSource implements AgroalDataSource {
 
         private void releasePermit() {
             if (holdsPermit.get() != null) {
-                permits.release();
+                returnPermit();
             }
             holdsPermit.remove();
         }

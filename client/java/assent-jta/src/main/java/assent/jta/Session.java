@@ -407,7 +407,7 @@ final class Session implements InvocationHandler {
         used = true;
         ServerWrites.Execution execution = () -> forward(statement, method, args);
         if (branch != null && branch.isVoting()) {
-            return branch.execute(text, () -> run(statement, execution::run));
+            return branch.execute(text, statement, () -> run(statement, execution::run));
         }
         if (!isGuards(text)) {
             jta.checkCaller();
@@ -418,7 +418,7 @@ final class Session implements InvocationHandler {
         Execution<Object, Throwable> checked = () -> run(statement, () -> watch.execute(rule, failBranch, method, text,
                 () -> watch.execute(jta.framework().workerWrites().findRule(), failBranch, method, text, execution)));
         if (branch != null) {
-            return branch.execute(text, checked);
+            return branch.execute(text, statement, checked);
         }
         jta.unseenWrites().checkAlone(resource, this, text);
         return checked.run();
@@ -468,7 +468,7 @@ final class Session implements InvocationHandler {
     }
 
     /** The guard's statements need none of the checks of the application's SQL, or of the stack. */
-    private static boolean isGuards(String sql) {
+    static boolean isGuards(String sql) {
         return sql != null && sql.startsWith(GuardBegin.SQL_MARK);
     }
 

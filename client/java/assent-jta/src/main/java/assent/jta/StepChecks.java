@@ -1,9 +1,10 @@
 package assent.jta;
 
+import assent.jta.internal.Doubt;
 import assent.jta.internal.Jdbc;
+import assent.jta.internal.ServerWrites;
 import java.sql.SQLException;
 import java.util.Map;
-import java.util.function.Consumer;
 import java.util.regex.Pattern;
 
 /**
@@ -14,10 +15,15 @@ import java.util.regex.Pattern;
 final class StepChecks {
     private static final Pattern UNDOES = Pattern.compile(Jdbc.LEADING + "rollback\\b");
 
+    private final Session session;
     private final TableWatch tables;
     private final GlobalTransaction transaction;
     private final Resource resource;
     private SQLException caught;
+    /** Whether a statement has tried to change rows. Otherwise only the server knows if a function has done so. */
+    private boolean hasTriedChange;
+    /** MariaDB and MySQL: the count of writes before a step's first query, or -1. */
+    private long baseline = -1;
 
     /**
      * The work of a step, as one of the transactions that it has suspended keeps it.
@@ -25,13 +31,23 @@ final class StepChecks {
      * @param tables for each table that it has used, whether it has written
      * @param statements how many that transaction had run at this resource before the step
      */
-    record Use(Resource resource, Map<String, Boolean> tables, long statements, Consumer<String> doubt) {
+    record Use(Resource resource, Map<String, Boolean> tables, long statements, Doubt doubt) {
     }
 
-    StepChecks(TableWatch tables, GlobalTransaction transaction, Resource resource) {
+    StepChecks(Session session, TableWatch tables, GlobalTransaction transaction, Resource resource) {
+        this.session = session;
         this.tables = tables;
         this.transaction = transaction;
         this.resource = resource;
+    }
+
+    /** Call it before each statement of the application. */
+    void prepareStatement(String sql) throws SQLException {
+        LocalStep step = transaction.completion.step();
+        if (step != null && step.doubt().expectsChange() && !hasTriedChange) {
+            hasTriedChange = Jdbc.startsWithWrite(sql);
+            baseline = baseline < 0 && !hasTriedChange && session.isMysql() ? countWrites() : baseline;
+        }
     }
 
     /** Call it after each statement of the application, with its error or null. The outbox expects some errors of its own. */
@@ -55,8 +71,15 @@ final class StepChecks {
             return;
         }
         if (caught != null) {
-            step.doubt().accept("it or its callback has caught an SQL error with the state " + caught.getSQLState() + ", and "
+            step.doubt().report("it or its callback has caught an SQL error with the state " + caught.getSQLState() + ", and "
                     + "then counts as done. Let the exception pass, or roll back to a savepoint");
+        }
+        if (step.doubt().expectsChange() && transaction.completion.branches().get(0).resource == resource
+                && (tables.countStatements() > 0 || transaction.hasCalledOthers || step.doubt().hasReturnedValue())
+                && !hasChangedRows()) {
+            step.doubt().report("it has changed no row itself, but counts as done, so a rollback runs its compensation. Decline "
+                    + "by throwing, let the compensation take the result, or declare alwaysCompensate for an effect elsewhere. "
+                    + "The steps and listed services that it calls are undone without its compensation");
         }
         for (GlobalTransaction caller : step.listSuspended()) {
             Pool.Lease lease = caller.completion.findLease(resource);
@@ -67,16 +90,25 @@ final class StepChecks {
         }
     }
 
+    private boolean hasChangedRows() throws SQLException {
+        return tables.hasChangedRows() || session.isExposed() || !hasTriedChange && tables.countStatements() > 0
+                && (session.isPostgresql() ? tables.listTables(true).containsValue(true) : countWrites() > baseline);
+    }
+
+    private long countWrites() throws SQLException {
+        return session.run(null, () -> ServerWrites.find(session.driver).count());
+    }
+
     private void compare(Use use, Map<String, Boolean> own) throws SQLException {
         for (Map.Entry<String, Boolean> table : use.tables.entrySet()) {
             Boolean written = own.get(table.getKey());
             String name = table.getKey().equals(UnseenWrites.ANY) ? resource.name() : "the table " + table.getKey();
             if (Boolean.TRUE.equals(written)) {
-                use.doubt.accept("it uses " + name + ", to which its caller may write in a transaction of its own. The step "
+                use.doubt.report("it uses " + name + ", to which its caller may write in a transaction of its own. The step "
                         + "misses the caller's rows, and the caller may overwrite the step's. Move that write into a step");
             } else if (written != null && table.getValue() && use.statements > 0 && tables.countStatements() > use.statements
                     && tables.keepsSnapshot()) {
-                use.doubt.accept("it writes to " + name + ", which its caller then reads from an older snapshot. Return what "
+                use.doubt.report("it writes to " + name + ", which its caller then reads from an older snapshot. Return what "
                         + "the caller needs, or give the caller the isolation level READ_COMMITTED");
             }
         }

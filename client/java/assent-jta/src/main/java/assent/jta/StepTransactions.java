@@ -3,16 +3,17 @@ package assent.jta;
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
 import assent.client.internal.Hmac;
+import assent.jta.internal.Doubt;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.nio.charset.StandardCharsets;
 import java.security.SecureRandom;
+import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
-import java.util.function.Consumer;
 import java.util.function.Supplier;
 import javax.sql.DataSource;
 
@@ -87,13 +88,8 @@ public final class StepTransactions {
         return transaction == null ? null : new Attempt(transaction, step);
     }
 
-    /**
-     * Makes the thread's new transaction the local one of a step.
-     *
-     * @param attempt null for a callback
-     * @param doubt takes the reason why the step's result may be wrong, and throws if that is to be refused
-     */
-    public void enter(Attempt attempt, Consumer<String> doubt) {
+    /** Makes the thread's new transaction the local one of a step. {@code attempt} is null for a callback. */
+    public void enter(Attempt attempt, Doubt doubt) {
         if (attempt != null) {
             attempt.local = jta.activeTransaction();
         }
@@ -135,6 +131,12 @@ public final class StepTransactions {
         /** The caller has entities, whose changes the database may not have seen yet. */
         public void noteEntities() {
             enclosing.holdsEntities = true;
+        }
+
+        /** The JDBC isolation level that its caller has chosen if that is at least REPEATABLE READ, or {@code otherwise}. */
+        public int findIsolation(int otherwise) {
+            Integer level = enclosing.isolation();
+            return level != null && level >= Connection.TRANSACTION_REPEATABLE_READ ? level : otherwise;
         }
 
         /** The remaining time of the transaction, rounded up. */

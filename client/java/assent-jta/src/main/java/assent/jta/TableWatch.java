@@ -1,6 +1,7 @@
 package assent.jta;
 
 import assent.jta.internal.Jdbc;
+import assent.jta.internal.StatementWatch;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
@@ -16,7 +17,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
- * The tables that one branch has used, and the writes of its transaction that it may have missed. PostgreSQL's locks name the
+ * The tables and locks that one branch has used, and the writes that it may have missed. PostgreSQL's locks name the
  * tables, also behind views, functions and triggers. MariaDB and MySQL do not list theirs, so a database counts as one table.
  */
 final class TableWatch {
@@ -29,6 +30,17 @@ final class TableWatch {
     private static final Pattern SIMPLE_CHANGE = Pattern.compile(Jdbc.LEADING + "(?:update|delete\\s+from)\\s+"
             + "[`\"]?(\\w+)[`\"]?\\s(?!.*\\b(?:select|from|using|join|or)\\b).*?\\bwhere(\\s.*)");
 
+    private static final Pattern LOCKS =
+            Pattern.compile("(?i)for (?:no key )?update|for share|share mode|(?:un|_)lock\\w*\\s*\\(");
+    /** MariaDB and MySQL release shared locks at the prepare, and the locks of a session at its end. */
+    private static final Pattern MYSQL_BRIEF_LOCKS = Pattern.compile("(?i)for share|share mode|\\bget_lock");
+    private static final Pattern POSTGRESQL_BRIEF_LOCKS = Pattern.compile("(?i)advisory_unlock");
+    private static final Pattern LOCAL_SETTING = Pattern.compile(Jdbc.LEADING + "(?:set\\s+local\\b|select.*set_config.*true)");
+    private static final String EXPLICIT_LOCKS = "select from pg_catalog.pg_locks where pid = pg_backend_pid() and (locktype = "
+            + "'advisory' or mode in ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock') and locktype = 'relation') "
+            + "and current_setting('transaction_read_only') = 'off'";
+
+    private final AssentJta jta;
     private final UnseenWrites unseen;
     private final Session session;
     private final GlobalTransaction transaction;
@@ -44,9 +56,19 @@ final class TableWatch {
     private Map<String, Boolean> locks;
     private boolean hasOldSnapshot;
     private boolean readOldSnapshot;
+    /** These are estimates from the statements and their results. */
+    private boolean hasQueried;
+    private boolean hasChangedRows;
+    private boolean hasLocked;
+    private boolean hasBriefLock;
+    private boolean hasLocalSetting;
+    /** A joined request: the setting is that of a method which has ended. */
+    private boolean hasOldSetting;
+    private boolean usedOldSetting;
 
-    TableWatch(UnseenWrites unseen, Session session, GlobalTransaction transaction, Resource resource, WriteWatch writeWatch) {
-        this.unseen = unseen;
+    TableWatch(AssentJta jta, Session session, GlobalTransaction transaction, Resource resource, WriteWatch writeWatch) {
+        this.jta = jta;
+        this.unseen = jta.unseenWrites();
         this.session = session;
         this.transaction = transaction;
         this.resource = resource;
@@ -70,19 +92,73 @@ final class TableWatch {
     void noteStatement(String sql, Object result) throws SQLException {
         statements++;
         locks = null;
-        Set<String> hidden = result == null ? Set.of() : unseen.listHidden(transaction);
-        if ((hasOldSnapshot || !hidden.isEmpty()) && !isOwn(sql) && !isPlainInsert(sql) && !changesRowByKey(sql, result)) {
+        if (result == null) {
+            return;
+        }
+        boolean isQuery = result instanceof ResultSet || Boolean.TRUE.equals(result);
+        boolean changes = Jdbc.seemsToWrite(sql, result) && !StatementWatch.isControl(sql);
+        hasQueried |= isQuery;
+        hasChangedRows |= changes;
+        hasLocked = hasLocked || isQuery && sql != null && LOCKS.matcher(sql).find();
+        if (transaction.completion.isNested() && sql != null) {
+            noteJoinedStatement(sql, changes);
+        }
+        readOldSnapshot |= hasOldSnapshot && isQuery && !isOwn(sql) && (sql == null || !LOCKS.matcher(sql).find());
+        Set<String> hidden = unseen.listHidden(transaction);
+        if (!hidden.isEmpty() && !isOwn(sql) && !isPlainInsert(sql) && !StatementWatch.isControl(sql)
+                && !changesRowByKey(sql, result)) {
             missed.addAll(hidden);
-            readOldSnapshot |= hasOldSnapshot;
             if (!session.isPostgresql()) {
                 words.addAll(UnseenWrites.listWords(sql));
             }
         }
     }
 
-    /** Other work of its thread commits in the same database. */
+    private void noteJoinedStatement(String sql, boolean changes) {
+        hasBriefLock |= hasLocked && (session.isPostgresql() ? POSTGRESQL_BRIEF_LOCKS : MYSQL_BRIEF_LOCKS).matcher(sql).find();
+        boolean sets = session.isPostgresql() && LOCAL_SETTING.matcher(sql).lookingAt();
+        hasLocalSetting |= sets;
+        hasOldSetting &= !sets;
+        usedOldSetting |= hasOldSetting && !isOwn(sql);
+        if (changes) {
+            jta.framework().noteJoinedWrite();
+        }
+    }
+
+    boolean hasChangedRows() {
+        return hasChangedRows;
+    }
+
+    boolean hasLocked() {
+        return hasLocked;
+    }
+
+    /** Without joining, its transaction would end here; or other work of its thread commits in the same database. */
     void noteLaterCommit() throws SQLException {
-        hasOldSnapshot = hasOldSnapshot || statements > 0 && keepsSnapshot();
+        hasOldSnapshot = hasOldSnapshot || hasQueried && keepsSnapshot();
+    }
+
+    /** An outermost transactional method of a joined request begins or ends. */
+    void noteMethodBoundary() throws SQLException {
+        hasOldSetting = hasLocalSetting;
+        if (!session.isPostgresql() || transaction.isolation() != null) { // the question costs a round trip there
+            noteLaterCommit();
+        }
+    }
+
+    /** Whether it holds a lock that PostgreSQL grants without a transaction id. */
+    boolean holdsExplicitLock() throws SQLException {
+        if (!session.isPostgresql() || statements == 0 && !session.isExposed()) {
+            return false;
+        }
+        try (PreparedStatement statement = session.driver.prepareStatement(EXPLICIT_LOCKS)) {
+            return session.run(statement, statement::executeQuery).next();
+        }
+    }
+
+    void reportLock() {
+        unseen.report("a joined request takes a lock at " + resource.name() + " that ends before its caller commits, so the "
+                + "lock's next holder misses its writes. Use SELECT FOR UPDATE in the database that the request writes");
     }
 
     boolean keepsSnapshot() throws SQLException {
@@ -128,20 +204,38 @@ final class TableWatch {
         if (session.isExposed()) {
             missed.addAll(unseen.listHidden(transaction));
         }
-        if (readOldSnapshot) {
-            unseen.reportTable(resource, UnseenWrites.ANY);
-        } else if (!missed.isEmpty()) {
+        if (!missed.isEmpty()) {
             listTables(wrote).keySet().forEach(table -> words.add(removeSchema(table)));
             if (!words.isEmpty()) {
                 unseen.compare(missed, resource, session, words);
             }
         }
         List<String> writes = wrote && transaction.completion.isNested() ? listWrites() : List.of();
+        if (transaction.completion.isNested()) {
+            verifyRequest(!writes.isEmpty());
+        }
         if (!writes.isEmpty()) {
             transaction.votedWrites.addAll(writes);
             unseen.checkCaches();
         } else if (wrote) {
             unseen.noteCommit(transaction, resource);
+        }
+    }
+
+    /** What a request without a transaction would have renewed between its methods. */
+    private void verifyRequest(boolean wrote) {
+        boolean writesAnywhere = wrote || transaction.listTableWatches().stream().anyMatch(TableWatch::hasChangedRows);
+        if (writesAnywhere && (hasBriefLock || hasLocked && !wrote && !session.isPostgresql())) {
+            reportLock();
+        }
+        if (writesAnywhere && readOldSnapshot) {
+            unseen.report("a joined request reads " + resource.name() + " from the snapshot of an earlier method or query, and "
+                    + "may overwrite what has been committed since. Make the handler one @Transactional method that locks its "
+                    + "rows, or give the database the isolation level READ COMMITTED");
+        }
+        if (usedOldSetting) {
+            unseen.report("a joined request uses " + resource.name() + " with the SET LOCAL of an earlier method, which lasts "
+                    + "until the request ends. Repeat the setting in each method");
         }
     }
 

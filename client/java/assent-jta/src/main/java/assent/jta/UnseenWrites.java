@@ -82,7 +82,7 @@ final class UnseenWrites {
         GlobalTransaction owner = findOwner(transaction);
         GlobalTransaction request = findSuspendedRequest(transaction);
         Set<String> own = owner == null || policy == UnseenWritePolicy.ALLOW ? Set.of() : owner.hiddenWrites;
-        if (request == null) {
+        if (request == null || policy == UnseenWritePolicy.ALLOW) {
             return own;
         }
         Set<String> all = request.listUncommittedWrites();
@@ -93,7 +93,7 @@ final class UnseenWrites {
     /** Call it before a statement that is outside any branch. No lock outlives it, so only its text can name its tables. */
     void checkAlone(Resource resource, Session session, String sql) throws SQLException {
         GlobalTransaction request = findSuspendedRequest(null);
-        if (request == null || TableWatch.isOwn(sql)) {
+        if (request == null || policy == UnseenWritePolicy.ALLOW || TableWatch.isOwn(sql)) {
             return;
         }
         Pool.Lease lease = request.completion.findLease(resource);
@@ -143,7 +143,7 @@ final class UnseenWrites {
         }
     }
 
-    private void report(String reason) {
+    void report(String reason) {
         String message = reason + ". If the work is correct, set assent.propagation.unseen-writes=allow";
         if (policy == UnseenWritePolicy.REFUSE) {
             AssentException refusal = new AssentException("CONFLICT", message, null);
@@ -162,9 +162,8 @@ final class UnseenWrites {
     }
 
     /** Without joining, its earlier transactional methods would have committed. {@link StepChecks} covers its steps. */
-    private GlobalTransaction findSuspendedRequest(GlobalTransaction transaction) {
+    GlobalTransaction findSuspendedRequest(GlobalTransaction transaction) {
         GlobalTransaction request = requests.get();
-        return request != null && policy != UnseenWritePolicy.ALLOW && request != findOwner(transaction) && request.isActive()
-                ? request : null;
+        return request != null && request != findOwner(transaction) && request.isActive() ? request : null;
     }
 }

@@ -19,6 +19,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  */
 public class AssentTransactionManager extends JtaTransactionManager implements BeanFactoryAware {
     private final transient AssentJta jta;
+    private final transient MonitorCheck monitors = new MonitorCheck();
     private transient ListableBeanFactory beans;
 
     private record Suspended(Object transaction, Map<Object, Object> views) {
@@ -80,6 +81,9 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         super.prepareSynchronization(status, definition);
         if (status.hasTransaction() && definition.getPropagationBehavior() != TransactionDefinition.PROPAGATION_SUPPORTS) {
             jta.noteMethod(() -> !status.isNewTransaction() && !status.isCompleted(), determineTimeout(definition));
+        }
+        if (status.hasTransaction() && !status.isNewTransaction() && !definition.isReadOnly() && jta.isLibraryTransaction()) {
+            monitors.check(definition.getName());
         }
         if (isInJoinedRequest(status)) {
             JoinedMethods.find(jta, beans).enter(status, definition);

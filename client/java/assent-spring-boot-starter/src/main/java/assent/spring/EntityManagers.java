@@ -5,6 +5,7 @@ import assent.jta.internal.OpenManagers;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import org.springframework.dao.support.DataAccessUtils;
 import org.springframework.orm.jpa.DefaultJpaDialect;
@@ -43,11 +44,12 @@ public final class EntityManagers {
         return views;
     }
 
-    /** Whether one of the thread's entity managers may have entities. */
-    public static boolean holdEntities() {
-        return TransactionSynchronizationManager.getResourceMap().values().stream().anyMatch(each ->
-                each instanceof EntityManagerHolder holder && holder.getEntityManager().isOpen()
-                && !(BootClasses.HAS_HIBERNATE && HibernateSupport.isEmpty(holder.getEntityManager().getDelegate())));
+    /** The providers' sessions of the thread's entity managers that may have entities. */
+    public static List<Object> listHoldingEntities() {
+        return TransactionSynchronizationManager.getResourceMap().values().stream()
+                .filter(each -> each instanceof EntityManagerHolder holder && holder.getEntityManager().isOpen())
+                .map(holder -> ((EntityManagerHolder) holder).getEntityManager().getDelegate())
+                .filter(session -> !(BootClasses.HAS_HIBERNATE && HibernateSupport.isEmpty(session))).toList();
     }
 
     /** Gives the transaction an entity manager of this unit, unless the unit is resource-local. */

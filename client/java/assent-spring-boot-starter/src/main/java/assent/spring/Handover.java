@@ -33,6 +33,9 @@ final class Handover implements WorkerWrites.Origin, TransactionSynchronization 
     private String write;
     private String refusal;
     private boolean reported;
+    /** It is a joined request that had written when it handed work over, and that work has run a statement. */
+    private boolean hidesWrites;
+    private boolean missedWrites;
 
     private Handover(AssentJta jta, EscapeLog escapes) {
         this.jta = jta;
@@ -47,12 +50,30 @@ final class Handover implements WorkerWrites.Origin, TransactionSynchronization 
         }
         for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
             if (each instanceof Handover handover) {
-                return handover;
+                return handover.noteTask();
             }
         }
         Handover handover = new Handover(jta, escapes);
         TransactionSynchronizationManager.registerSynchronization(handover);
-        return handover;
+        return handover.noteTask();
+    }
+
+    private synchronized Handover noteTask() {
+        hidesWrites |= jta != null && jta.isJoined() && jta.hasChangedRows();
+        return this;
+    }
+
+    @Override
+    public synchronized void noteStatement() {
+        missedWrites |= hidesWrites;
+    }
+
+    @Override
+    public synchronized void beforeCommit(boolean readOnly) {
+        if (missedWrites) {
+            jta.reportLateCommit("a joined request hands work to another thread, whose statements cannot see what the request "
+                    + "has written, even in a method that has ended. Do that work on the request's thread");
+        }
     }
 
     /**

@@ -1,8 +1,10 @@
 package assent.spring;
 
 import assent.jta.AssentJta;
+import assent.spring.web.JoinedSynchronizations;
 import java.util.ArrayDeque;
 import java.util.Deque;
+import java.util.List;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.core.Ordered;
 import org.springframework.transaction.TransactionDefinition;
@@ -12,7 +14,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 
 /**
  * The outermost {@code @Transactional} methods of a joined request. Each would have had a transaction of its own, and keeps the
- * meaning of that: its changes to entities are written when it ends, unless it is read-only.
+ * meaning of that: it begins with fresh sessions, and its listeners run and its changes are written when it ends.
  *
  * <p>Spring's read-only flag stays off, because a router would choose a replica by it and keep that for the entire request.
  */
@@ -23,8 +25,12 @@ final class JoinedMethods implements TransactionSynchronization {
     /** The running methods that decide whether changes are written, with the innermost first. */
     private final Deque<Method> open = new ArrayDeque<>();
 
-    /** An {@code optional} method would have had no transaction, so that a method within it would have begun one. */
-    private record Method(TransactionStatus status, boolean readOnly, boolean optional) {
+    /**
+     * An {@code optional} method would have had no transaction, so that a method within it would have begun one. {@code earlier}
+     * has the synchronizations that precede it.
+     */
+    private record Method(TransactionStatus status, boolean readOnly, boolean optional,
+            List<TransactionSynchronization> earlier) {
     }
 
     private JoinedMethods(AssentJta jta, ListableBeanFactory beans) {
@@ -45,7 +51,8 @@ final class JoinedMethods implements TransactionSynchronization {
 
     void enter(TransactionStatus status, TransactionDefinition definition) {
         Method method = new Method(status, definition.isReadOnly(),
-                definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_SUPPORTS);
+                definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_SUPPORTS,
+                TransactionSynchronizationManager.getSynchronizations());
         leaveCompleted();
         Method outer = open.peek();
         boolean decides = outer == null ? method.readOnly || !method.optional
@@ -59,6 +66,9 @@ final class JoinedMethods implements TransactionSynchronization {
     void leave(TransactionStatus status) {
         leaveCompleted();
         if (!open.isEmpty() && open.peek().status == status) {
+            if (!jta.getRollbackOnly()) {
+                JoinedSynchronizations.endMethod(open.peek().earlier, open.peek().readOnly);
+            }
             switchSessions(open.pop(), open.peek());
         }
     }
@@ -71,11 +81,17 @@ final class JoinedMethods implements TransactionSynchronization {
     }
 
     private void switchSessions(Method from, Method to) {
+        if (!jta.getRollbackOnly()) {
+            Mappers.renew();
+        }
         if (from != null && usesSessions()) {
             sessions.leaveMethod(from.readOnly);
         }
         if (to != null && usesSessions()) {
-            sessions.enterMethod(to.readOnly);
+            sessions.enterMethod(to.readOnly, from == null);
+        }
+        if (!jta.getRollbackOnly()) {
+            jta.noteMethodBoundary();
         }
     }
 

@@ -2,41 +2,81 @@ package assent.spring;
 
 import assent.client.AssentException;
 import assent.jta.AssentJta;
+import assent.spring.web.SpringInternals;
 import jakarta.persistence.EntityManagerFactory;
 import java.lang.System.Logger.Level;
+import java.lang.reflect.Field;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.stream.IntStream;
 import org.hibernate.FlushMode;
+import org.hibernate.Hibernate;
 import org.hibernate.Session;
+import org.hibernate.bytecode.enhance.spi.LazyPropertyInitializer;
+import org.hibernate.collection.spi.PersistentCollection;
+import org.hibernate.engine.spi.EntityEntry;
+import org.hibernate.engine.spi.EntityKey;
+import org.hibernate.engine.spi.SessionImplementor;
+import org.hibernate.engine.spi.Status;
+import org.hibernate.persister.entity.EntityPersister;
+import org.hibernate.type.Type;
 import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.orm.jpa.EntityManagerFactoryUtils;
 import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.transaction.support.ResourceHolder;
+import org.springframework.transaction.support.ResourceHolderSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.ReflectionUtils;
 
 /** Hibernate's sessions at the boundaries of {@link JoinedMethods}. This class is loaded only if Hibernate is present. */
 final class JoinedSessions {
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final AtomicBoolean WARNED = new AtomicBoolean();
+    private static final Field IS_NEW = SpringInternals.findField(
+            EntityManagerFactoryUtils.class.getName() + "$TransactionalEntityManagerSynchronization", "newEntityManager",
+            boolean.class);
+    private static final Field HOLDER =
+            SpringInternals.findField(ResourceHolderSynchronization.class.getName(), "resourceHolder", ResourceHolder.class);
 
     private final AssentJta jta;
     /** The sessions that must not be flushed now, with their usual flush mode. */
     private final Map<Session, FlushMode> held = new IdentityHashMap<>();
-    /** Whether a method has opened the session. Without joining, its end would have closed it. */
-    private final Map<Session, Boolean> openedByMethod = new IdentityHashMap<>();
+    /** The entities of earlier methods, which a request without a transaction would have detached too. */
+    private final Map<EntityKey, List<Detached>> detached = new HashMap<>();
     /** It has the persistence units, or is null. */
     private final ListableBeanFactory beans;
+
+    private record Detached(Session session, Object entity, EntityPersister persister, Object id, Object[] loaded) {
+        IntStream listDifferences(Object[] values) {
+            Type[] types = persister.getPropertyTypes();
+            return IntStream.range(0, types.length).filter(i -> !types[i].isAssociationType()
+                    && loaded[i] != LazyPropertyInitializer.UNFETCHED_PROPERTY
+                    && values[i] != LazyPropertyInitializer.UNFETCHED_PROPERTY && !types[i].isEqual(loaded[i], values[i]));
+        }
+
+        /** Whether it has been changed, and its row has not. */
+        boolean isUnsaved() {
+            Object stored = listDifferences(persister.getValues(entity)).count() == 0 || !session.isOpen() ? null
+                    : Hibernate.unproxy(session.find(persister.getMappedClass(), id));
+            return stored != null && listDifferences(persister.getValues(stored)).count() == 0;
+        }
+    }
 
     JoinedSessions(AssentJta jta, ListableBeanFactory beans) {
         this.jta = jta;
         this.beans = beans;
     }
 
-    void enterMethod(boolean readOnly) {
+    void enterMethod(boolean readOnly, boolean isOutermost) {
         EntityManagers.joinBound(null);
         List<Session> sessions = listSessions();
-        sessions.forEach(session -> openedByMethod.putIfAbsent(session, false));
+        if (isOutermost) {
+            sessions.stream().filter(JoinedSessions::isOfTransaction).forEach(this::detachEntities);
+        }
         if (!readOnly) { // as in any transaction, the session of open-in-view now writes all its changes
             List.copyOf(held.keySet()).forEach(this::release);
             return;
@@ -56,14 +96,13 @@ final class JoinedSessions {
 
     void leaveMethod(boolean readOnly) {
         for (Session session : listSessions()) {
-            openedByMethod.putIfAbsent(session, true);
             if (readOnly) {
                 held.putIfAbsent(session, session.getHibernateFlushMode());
                 boolean changed = session.isDirty();
-                if (changed && openedByMethod.get(session)) {
+                if (changed && isOfTransaction(session)) {
                     session.clear();
                 }
-                if (!changed || openedByMethod.get(session)) {
+                if (!changed || isOfTransaction(session)) {
                     release(session);
                 }
             }
@@ -83,6 +122,50 @@ final class JoinedSessions {
                 noteOutsideChange();
             }
         }
+        for (Detached each : detached.values().stream().flatMap(List::stream).toList()) {
+            if (each.isUnsaved()) {
+                noteOutsideChange();
+                each.session.merge(each.entity);
+            }
+        }
+    }
+
+    /** An insertion, a deletion or a changed association cannot wait for a later save. */
+    private void detachEntities(Session session) {
+        SessionImplementor internal = (SessionImplementor) session;
+        List<Detached> found = new ArrayList<>();
+        for (Map.Entry<Object, EntityEntry> each : internal.getPersistenceContextInternal().reentrantSafeEntityEntries()) {
+            EntityEntry entry = each.getValue();
+            if (entry.getStatus() == Status.DELETED || !entry.isExistsInDatabase()
+                    || hasChangedAssociation(each.getKey(), entry)) {
+                return;
+            } else if (entry.getLoadedState() != null) {
+                found.add(new Detached(session, each.getKey(), entry.getPersister(), entry.getId(), entry.getLoadedState()));
+            }
+        }
+        for (Detached each : found) {
+            List<Detached> copies = detached.computeIfAbsent(internal.generateEntityKey(each.id, each.persister),
+                    key -> new ArrayList<>());
+            copies.removeIf(older -> older.listDifferences(each.loaded).count() > 0); // the row has been written since
+            copies.add(each);
+        }
+        session.clear();
+    }
+
+    private static boolean hasChangedAssociation(Object entity, EntityEntry entry) {
+        Object[] loaded = entry.getLoadedState();
+        Object[] values = entry.getPersister().getValues(entity);
+        return loaded != null && IntStream.range(0, loaded.length).anyMatch(
+                i -> entry.getPersister().getPropertyTypes()[i].isAssociationType()
+                        && (values[i] != loaded[i] || values[i] instanceof PersistentCollection<?> items && items.isDirty()));
+    }
+
+    /** Whether Spring has opened it for the transaction, and not for open-in-view. */
+    private static boolean isOfTransaction(Session session) {
+        return TransactionSynchronizationManager.getSynchronizations().stream().anyMatch(each ->
+                IS_NEW.getDeclaringClass().isInstance(each) && (Boolean) ReflectionUtils.getField(IS_NEW, each)
+                && ReflectionUtils.getField(HOLDER, each) instanceof EntityManagerHolder holder
+                && holder.getEntityManager().isOpen() && holder.getEntityManager().getDelegate() == session);
     }
 
     private boolean isChangedOutside(Session session) {

@@ -63,6 +63,11 @@ record SpringFramework(AssentJta jta, String localManager, boolean sideManager, 
     }
 
     @Override
+    public void noteJoinedWrite() {
+        Mappers.clearCaches();
+    }
+
+    @Override
     public void noteOutsideCall(String origin) {
         if (isInLocalTransaction()) {
             String reason = explain("the service " + origin + ", whose work commits by itself");

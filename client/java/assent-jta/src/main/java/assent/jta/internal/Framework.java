@@ -25,6 +25,10 @@ public interface Framework {
         return null;
     }
 
+    /** A joined request has changed rows. Without joining, no cache of its thread would outlive that. */
+    default void noteJoinedWrite() {
+    }
+
     /** This thread has no JTA transaction, and sends a request that may change data to a listed service. Throws to refuse. */
     default void noteOutsideCall(String origin) {
     }

@@ -5,6 +5,7 @@ import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
 import java.sql.ResultSet;
+import java.util.Arrays;
 import java.util.regex.Pattern;
 
 /** Not part of the API. What the wrappers of connections and statements share. */
@@ -55,6 +56,8 @@ public final class Jdbc {
      */
     public static boolean seemsToWrite(String sql, Object result) {
         boolean hasRows = result instanceof ResultSet || Boolean.TRUE.equals(result);
-        return hasRows ? sql != null && WRITES_AND_RETURNS.matcher(sql).find() : !Integer.valueOf(0).equals(result);
+        return hasRows ? sql != null && WRITES_AND_RETURNS.matcher(sql).find()
+                : result instanceof int[] counts ? Arrays.stream(counts).anyMatch(count -> count != 0)
+                : !(result instanceof Number count && count.longValue() == 0);
     }
 }

@@ -33,6 +33,11 @@ public final class StatementWatch {
         this.statement = statement;
     }
 
+    /** Whether it only controls the session or its transaction. */
+    public static boolean isControl(String sql) {
+        return sql != null && CONTROL.matcher(sql).lookingAt();
+    }
+
     /**
      * Runs an {@code execute} method of the statement.
      *
@@ -41,7 +46,7 @@ public final class StatementWatch {
      */
     public Object execute(WriteRule rule, Consumer<SQLException> failBranch, Method method, String sql, Execution execution)
             throws Throwable {
-        if (rule == null || sql != null && CONTROL.matcher(sql).lookingAt()) {
+        if (rule == null || isControl(sql)) {
             return execution.run();
         }
         boolean refuses = rule.refusesWrites();

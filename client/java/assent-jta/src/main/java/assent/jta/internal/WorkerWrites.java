@@ -123,6 +123,9 @@ public final class WorkerWrites {
             return false;
         }
 
+        default void noteStatement() {
+        }
+
         default void noteRefusal(String reason) {
         }
 
@@ -175,6 +178,9 @@ public final class WorkerWrites {
     /** The rule for a statement of this thread, or null if it may write. */
     public WriteRule findRule() {
         Origin origin = findWatchedOrigin();
+        if (origin != null) {
+            origin.noteStatement();
+        }
         return origin == INDEPENDENT ? null : new Rule(origin);
     }
 

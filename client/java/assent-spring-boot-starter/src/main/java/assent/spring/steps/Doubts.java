@@ -1,6 +1,7 @@
 package assent.spring.steps;
 
 import assent.client.AssentException;
+import assent.jta.internal.Doubt;
 import java.lang.System.Logger.Level;
 import java.util.List;
 import java.util.Set;
@@ -18,20 +19,70 @@ final class Doubts {
         this.reviewed = reviewed;
     }
 
-    void report(StepMethod step, String reason) {
+    /** The doubts of one call of a step or callback. */
+    final class Call implements Doubt {
+        private final StepMethod step;
+        private final boolean expectsChange;
+        private final boolean compensates;
+        private boolean hasReturnedValue;
+
+        private Call(StepMethod step, boolean expectsChange, boolean compensates) {
+            this.step = step;
+            this.expectsChange = expectsChange;
+            this.compensates = compensates;
+        }
+
+        void noteResult(Object result) {
+            hasReturnedValue = result != null && !result.getClass().getName().equals("org.springframework.http.ResponseEntity");
+        }
+
+        @Override
+        public void report(String reason) {
+            Doubts.this.report(step, reason);
+        }
+
+        /** For work that is usually correct, or that is known only after the step has committed. */
+        void warn(String reason) {
+            if (!isReviewed(step) && warned.add(describe(step, reason))) {
+                LOG.log(Level.WARNING, "This may be a mistake: {0}", describe(step, reason));
+            }
+        }
+
+        @Override
+        public boolean expectsChange() {
+            return expectsChange;
+        }
+
+        @Override
+        public boolean hasReturnedValue() {
+            return hasReturnedValue;
+        }
+
+        @Override
+        public void noteOutsideCall(String origin) {
+            if (compensates) {
+                warn("its compensation sends a request to " + origin + ". The rollback has already undone any request of the "
+                        + "step to that service, so this may undo it twice");
+            }
+        }
+    }
+
+    /** Without a caller, nothing compensates it. */
+    Call openStep(StepMethod step, boolean hasCaller) {
+        return new Call(step, hasCaller && !step.alwaysCompensates && !step.cancel.takesResult() && !isReviewed(step), false);
+    }
+
+    Call openCallback(StepMethod step, boolean compensates) {
+        return new Call(step, false, compensates);
+    }
+
+    private void report(StepMethod step, String reason) {
         if (isReviewed(step)) {
             return;
         } else if (!reviewed.isEmpty()) {
             throw new AssentException("CONFLICT", describe(step, reason), null);
         } else if (warned.add(describe(step, reason))) {
             LOG.log(Level.WARNING, "Set assent.steps.reviewed=none to refuse this: {0}", describe(step, reason));
-        }
-    }
-
-    /** For a doubt that arises only after the step has committed. */
-    void warn(StepMethod step, String reason) {
-        if (!isReviewed(step) && warned.add(describe(step, reason))) {
-            LOG.log(Level.WARNING, "This may be a mistake: {0}", describe(step, reason));
         }
     }
 

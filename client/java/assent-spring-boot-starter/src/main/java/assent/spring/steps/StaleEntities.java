@@ -69,6 +69,13 @@ final class StaleEntities {
     /** Returns false, which lets Hibernate proceed. The type of the event's session differs between its versions. */
     private boolean checkUpdate(PreUpdateEvent event) {
         Object[] loaded = event.getOldState();
+        if (jta.isActive() && jta.getResource(StepScope.Caller.class) instanceof StepScope.Caller caller
+                && caller.sessions().stream().anyMatch(each -> each instanceof SharedSessionContractImplementor other
+                        && other.getPersistenceContextInternal().containsEntity(
+                                other.generateEntityKey(event.getId(), event.getPersister())))) {
+            caller.doubt().warn("it changes a " + event.getPersister().getEntityName() + " that its caller has loaded, and the "
+                    + "caller's entity keeps the old values. Return what the caller needs");
+        }
         if (!noteFirstWrite(event.getEntity()) || loaded == null || !transactions.hasCalledStep()) {
             return false;
         }

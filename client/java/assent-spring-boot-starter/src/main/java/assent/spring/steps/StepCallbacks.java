@@ -5,6 +5,7 @@ import assent.client.Guard;
 import assent.client.internal.CallThreads;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.util.Map;
+import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
 
 /** Runs the confirms and compensations. The caller has verified that the request is the cluster's. */
@@ -55,7 +56,9 @@ final class StepCallbacks {
             StepScope.Database database) throws Throwable {
         StepMethod method = step.method;
         StepMethod.Callback callback = call.op().equals("cancel") ? method.cancel : method.confirm;
-        return runner.scope.runCallback(method, callback.isolation(), () -> {
+        int isolation = callback.isolation() != TransactionDefinition.ISOLATION_DEFAULT ? callback.isolation()
+                : payload.path("isolation").asInt(TransactionDefinition.ISOLATION_DEFAULT);
+        return runner.scope.runCallback(isolation, runner.doubts.openCallback(method, call.op().equals("cancel")), () -> {
             Guard.Verdict verdict = StepScope.enterGuard(step, call.xid(), call.branch(), call.op());
             boolean committed = verdict == Guard.Verdict.RUN;
             if ((verdict == Guard.Verdict.EMPTY || verdict == Guard.Verdict.NO_TRY)

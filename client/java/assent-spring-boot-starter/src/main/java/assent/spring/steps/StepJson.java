@@ -29,7 +29,7 @@ final class StepJson {
 
     /** The application's own mapper is not used, because its settings serve its API and may change with that. */
     StepJson(List<Module> modules) {
-        mapper = JsonMapper.builder().findAndAddModules().addModules(modules)
+        mapper = JsonMapper.builder().findAndAddModules().addModule(new Timestamps()).addModules(modules)
                 .visibility(PropertyAccessor.FIELD, JsonAutoDetect.Visibility.ANY)
                 .enable(MapperFeature.REQUIRE_SETTERS_FOR_GETTERS, MapperFeature.PROPAGATE_TRANSIENT_MARKER)
                 .disable(MapperFeature.ALLOW_COERCION_OF_SCALARS)

@@ -1,5 +1,7 @@
 package assent.spring.steps;
 
+import static org.springframework.transaction.TransactionDefinition.ISOLATION_DEFAULT;
+
 import assent.client.AssentException;
 import assent.client.Guard;
 import assent.jta.AssentJta;
@@ -26,8 +28,8 @@ final class StepRunner {
     final StepTransactions transactions;
     final StepScope scope;
     final StepJson json;
+    final Doubts doubts;
     private final StepSettings settings;
-    private final Doubts doubts;
 
     /** Rolls the local transaction back, although the method has returned. */
     private static final class ErrorResult extends RuntimeException {
@@ -44,7 +46,7 @@ final class StepRunner {
         this.settings = settings;
         this.transactions = new StepTransactions(jta, settings.keys());
         this.doubts = new Doubts(settings.listReviewed());
-        this.scope = new StepScope(jta, transactions, settings.findManager(), doubts);
+        this.scope = new StepScope(jta, transactions, settings.findManager());
         this.json = new StepJson(settings.listModules());
         transactions.setCallerCheck(PlainCalls::explain);
     }
@@ -77,7 +79,9 @@ final class StepRunner {
                 }
             });
             String owner = register(step, attempt, arguments);
-            Object result = scope.runStep(method, attempt, () -> {
+            Doubts.Call doubt = doubts.openStep(method, true);
+            int isolation = method.isolation != ISOLATION_DEFAULT ? method.isolation : attempt.findIsolation(ISOLATION_DEFAULT);
+            Object result = scope.runStep(attempt, isolation, doubt, () -> {
                 if (StepScope.enterGuard(step, owner, attempt.branch(), "try") != Guard.Verdict.RUN) {
                     throw new AssentException("TXN_DECIDED", "the step " + method.name + " does not run, because transaction "
                             + owner + " has been rolled back", null);
@@ -95,7 +99,7 @@ final class StepRunner {
                 StepEntities.watchResult(method, result, settings.beans());
             }
             if (attempt.hasChangedSchema() && settings.contexts().isEmpty()) {
-                doubts.warn(method, "it has chosen a search path or database, but no StepContext bean passes a tenant on, so its "
+                doubt.warn("it has chosen a search path or database, but no StepContext bean passes a tenant on, so its "
                         + "callbacks may use another one");
             }
             attempt.succeed();
@@ -129,7 +133,7 @@ final class StepRunner {
                     + "thread has none, so nothing could compensate it. Call it within @Transactional, or from a request that "
                     + "has joined its caller's transaction; or declare requiresTransaction = false");
         }
-        return jta.isActive() ? call.proceed() : scope.runStep(step.method, null,
+        return jta.isActive() ? call.proceed() : scope.runStep(null, step.method.isolation, doubts.openStep(step.method, false),
                 () -> runMethod(step.method, StepTransactions.makeBranch(), call));
     }
 
@@ -166,6 +170,9 @@ final class StepRunner {
             payload.put("database", database.resource()); // a router must choose it again for the callbacks
         }
         payload.put("catalog", database.catalog()).put("identity", database.identity());
+        if (attempt.findIsolation(ISOLATION_DEFAULT) != ISOLATION_DEFAULT) {
+            payload.put("isolation", attempt.findIsolation(ISOLATION_DEFAULT));
+        }
         String url = settings.url() + PATH + method.name;
         Map<String, Object> plan = new HashMap<>(
                 Map.of("cancelUrl", url, "payload", payload, "keepResult", method.keepsResult()));

@@ -6,6 +6,7 @@ import assent.jta.AssentJta;
 import assent.jta.StepTransactions;
 import assent.jta.internal.WorkerWrites;
 import assent.spring.EntityManagers;
+import assent.spring.Mappers;
 import io.agroal.api.AgroalDataSource;
 import jakarta.transaction.InvalidTransactionException;
 import jakarta.transaction.SystemException;
@@ -15,6 +16,7 @@ import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.ConcurrentHashMap;
@@ -39,7 +41,6 @@ final class StepScope {
     private final AssentJta jta;
     private final StepTransactions transactions;
     private final PlatformTransactionManager manager;
-    private final Doubts doubts;
     /** The databases that are known to have the guard's table, by resource. */
     private final Map<String, Database> ready = new ConcurrentHashMap<>();
 
@@ -47,16 +48,19 @@ final class StepScope {
     record Database(String resource, String catalog, String identity) {
     }
 
+    /** The resource of a step's transaction if its caller has {@code sessions} with entities. */
+    record Caller(List<Object> sessions, Doubts.Call doubt) {
+    }
+
     @FunctionalInterface
     interface Work<T> {
         T run() throws Throwable;
     }
 
-    StepScope(AssentJta jta, StepTransactions transactions, PlatformTransactionManager manager, Doubts doubts) {
+    StepScope(AssentJta jta, StepTransactions transactions, PlatformTransactionManager manager) {
         this.jta = jta;
         this.transactions = transactions;
         this.manager = manager;
-        this.doubts = doubts;
     }
 
     /** Returns the database to which the step's data source now leads, and creates the guard's table there. */
@@ -75,21 +79,22 @@ final class StepScope {
     }
 
     /** Runs the work in a new transaction, which commits unless the work throws. {@code attempt} is null without a caller. */
-    <T> T runStep(StepMethod step, StepTransactions.Attempt attempt, Work<T> work) throws Throwable {
-        return run(step, attempt, step.isolation, false, work);
+    <T> T runStep(StepTransactions.Attempt attempt, int isolation, Doubts.Call doubt, Work<T> work) throws Throwable {
+        return run(attempt, isolation, doubt, false, work);
     }
 
-    <T> T runCallback(StepMethod step, int isolation, Work<T> work) throws Throwable {
-        return run(step, null, isolation, true, work);
+    <T> T runCallback(int isolation, Doubts.Call doubt, Work<T> work) throws Throwable {
+        return run(null, isolation, doubt, true, work);
     }
 
-    private <T> T run(StepMethod step, StepTransactions.Attempt attempt, int isolation, boolean isCallback, Work<T> work)
+    private <T> T run(StepTransactions.Attempt attempt, int isolation, Doubts.Call doubt, boolean isCallback, Work<T> work)
             throws Throwable {
         DefaultTransactionDefinition definition = new DefaultTransactionDefinition();
         definition.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
         definition.setIsolationLevel(isolation);
         definition.setTimeout(attempt == null ? TransactionDefinition.TIMEOUT_DEFAULT : attempt.countRemainingSeconds());
-        if (attempt != null && HAS_JPA && EntityManagers.holdEntities()) {
+        List<Object> sessions = attempt != null && HAS_JPA ? EntityManagers.listHoldingEntities() : List.of();
+        if (!sessions.isEmpty()) {
             attempt.noteEntities();
         }
         // The work must neither read the stale entities of open-in-view nor commit changes that no compensation knows.
@@ -100,13 +105,18 @@ final class StepScope {
                     : manager.getTransaction(definition);
             T result;
             try {
-                transactions.enter(attempt, reason -> doubts.report(step, reason));
+                transactions.enter(attempt, doubt);
+                if (!sessions.isEmpty()) {
+                    jta.putResource(Caller.class, new Caller(sessions, doubt));
+                }
                 result = work.run();
+                doubt.noteResult(result);
             } catch (Throwable e) {
                 rollBack(status, e);
                 throw e;
             }
             manager.commit(status);
+            Mappers.clearCaches();
             return result;
         } finally {
             CurrentStep.CURRENT.set(enclosing);

@@ -14,10 +14,10 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
 
 /**
- * Spring's transaction synchronizations during a joined request. A transaction manager would tell them of a commit after
- * the vote, although the caller may still roll back.
+ * Not part of the API. Spring's transaction synchronizations during a joined request. A transaction manager would tell them of a
+ * commit after the vote, although the caller may still roll back.
  */
-final class JoinedSynchronizations implements AutoCloseable {
+public final class JoinedSynchronizations implements AutoCloseable {
     /** The attribute under which a joined request has its instance. */
     static final String ATTRIBUTE = JoinedSynchronizations.class.getName();
     private static final System.Logger LOG = System.getLogger("assent.spring");
@@ -34,6 +34,18 @@ final class JoinedSynchronizations implements AutoCloseable {
         this.hooks = hooks;
         TransactionSynchronizationManager.initSynchronization();
         TransactionSynchronizationManager.setActualTransactionActive(true);
+        TransactionSynchronizationManager.bindResource(JoinedSynchronizations.class, this);
+    }
+
+    /** An outermost transactional method ends. The application's synchronizations that are not {@code earlier} are its own. */
+    public static void endMethod(List<TransactionSynchronization> earlier, boolean readOnly) {
+        if (TransactionSynchronizationManager.getResource(JoinedSynchronizations.class) instanceof JoinedSynchronizations own) {
+            for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
+                if (!earlier.contains(each) && own.hooks.isOfApplication(each) && own.triggered.add(each)) {
+                    each.beforeCommit(readOnly);
+                }
+            }
+        }
     }
 
     /** Writes pending changes. Call it while the handler's entity manager, user and tenant are still those of the thread. */
@@ -61,6 +73,7 @@ final class JoinedSynchronizations implements AutoCloseable {
     /** Rolls back unless the transaction has voted. */
     @Override
     public void close() {
+        TransactionSynchronizationManager.unbindResourceIfPossible(JoinedSynchronizations.class);
         beforeCompletion();
         joined.rollBack();
         List<TransactionSynchronization> all = TransactionSynchronizationManager.getSynchronizations();
@@ -100,6 +113,15 @@ final class JoinedSynchronizations implements AutoCloseable {
             if (hooks.needsCommit(each)) {
                 throw new JoinException(500, "cannot vote for the commit: a joined request commits after its response, and so "
                         + "cannot run the after-commit callback " + each.getClass().getName(), null);
+            }
+            try {
+                if (hooks.needsOutcome(each)) {
+                    joined.reportLateCommit("a joined request ends before its caller's decision, so an AFTER_ROLLBACK listener "
+                            + "or the afterCompletion() of " + each.getClass().getName() + " does not learn it. Use a step, "
+                            + "whose compensation runs at a rollback");
+                }
+            } catch (AssentException e) {
+                throw new JoinException(500, "cannot vote for the commit: " + e.getMessage(), e);
             }
         }
     }

@@ -1,6 +1,7 @@
 package assent.spring.web;
 
 import java.lang.reflect.Field;
+import java.util.regex.Pattern;
 import org.springframework.core.SpringVersion;
 import org.springframework.transaction.event.TransactionPhase;
 import org.springframework.transaction.event.TransactionalApplicationListener;
@@ -11,6 +12,8 @@ import org.springframework.util.ReflectionUtils;
 /** Not part of the API. All that the starter assumes about Spring's private members, which it verifies at the start. */
 public final class SpringInternals {
     private static final ClassLoader LOADER = SpringInternals.class.getClassLoader();
+    private static final Pattern LIBRARIES =
+            Pattern.compile("org\\.(?:springframework|mybatis)\\.|assent\\.(?:client|spring)\\.");
 
     /** The fields of Spring's synchronizations that say what they would do after a commit. {@code jms} is null without JMS. */
     record Hooks(Field listener, Field jms) {
@@ -22,6 +25,22 @@ public final class SpringInternals {
                     !ClassUtils.isPresent("org.springframework.jms.connection.ConnectionFactoryUtils", LOADER) ? null
                             : findField("org.springframework.jms.connection.ConnectionFactoryUtils$JmsResourceSynchronization",
                                     "transacted", boolean.class));
+        }
+
+        /** Whether it is a listener or a class of the application, and not the resource of a library. */
+        boolean isOfApplication(TransactionSynchronization synchronization) {
+            return listener.getDeclaringClass().isInstance(synchronization)
+                    || !LIBRARIES.matcher(synchronization.getClass().getName()).lookingAt();
+        }
+
+        /** Whether its work may depend on whether the transaction has rolled back. */
+        boolean needsOutcome(TransactionSynchronization synchronization) {
+            if (listener.getDeclaringClass().isInstance(synchronization)) {
+                Object found = ReflectionUtils.getField(listener, synchronization);
+                return ((TransactionalApplicationListener<?>) found).getTransactionPhase() == TransactionPhase.AFTER_ROLLBACK;
+            }
+            return isOfApplication(synchronization) && ReflectionUtils.findMethod(synchronization.getClass(), "afterCompletion",
+                    int.class).getDeclaringClass() != TransactionSynchronization.class;
         }
 
         /** Whether the synchronization has work that may run only after a commit. */

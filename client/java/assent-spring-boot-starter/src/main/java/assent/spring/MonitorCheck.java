@@ -1,0 +1,52 @@
+package assent.spring;
+
+import java.lang.System.Logger.Level;
+import java.lang.management.ManagementFactory;
+import java.lang.management.MonitorInfo;
+import java.lang.management.ThreadInfo;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.regex.Pattern;
+
+/**
+ * Finds a {@code synchronized} block around a transactional method that takes part in the transaction of a joined request, a step
+ * or the guard. That block ends before the commit. The question pauses the JVM, so only a method's first calls are examined.
+ */
+final class MonitorCheck {
+    private static final System.Logger LOG = System.getLogger("assent.spring");
+    private static final int NAMED_CALLS_MAX = 10;
+    /** All calls of a {@code TransactionTemplate} have the same name. */
+    private static final int UNNAMED_CALLS_MAX = 500;
+    /** The classes that begin those transactions. */
+    private static final Pattern OWNERS = Pattern.compile(
+            "assent\\.(?:client\\.SpringTransaction|spring\\.(?:web\\.JoinFilter|steps\\.StepScope))");
+
+    private final Map<String, Integer> calls = new ConcurrentHashMap<>();
+    private final Set<String> warned = ConcurrentHashMap.newKeySet();
+
+    /** Call it when the method begins. {@code name} may be null. */
+    void check(String name) {
+        int limit = name == null ? UNNAMED_CALLS_MAX : NAMED_CALLS_MAX;
+        if (calls.merge(String.valueOf(name), 1, (count, one) -> Math.min(count, limit) + one) > limit) {
+            return;
+        }
+        @SuppressWarnings("deprecation") // Java 17 has no threadId()
+        long[] ids = {Thread.currentThread().getId()};
+        ThreadInfo thread = ManagementFactory.getThreadMXBean().getThreadInfo(ids, true, false)[0];
+        StackTraceElement[] stack = thread == null ? new StackTraceElement[0] : thread.getStackTrace(); // a virtual thread
+        int owner = 0;
+        while (owner < stack.length && !OWNERS.matcher(stack[owner].getClassName()).matches()) {
+            owner++;
+        }
+        for (MonitorInfo monitor : owner == stack.length ? new MonitorInfo[0] : thread.getLockedMonitors()) {
+            StackTraceElement frame = monitor.getLockedStackFrame();
+            if (frame != null && monitor.getLockedStackDepth() < owner && !frame.getClassName().startsWith("org.springframework.")
+                    && warned.add(frame.getClassName() + "." + frame.getMethodName())) {
+                LOG.log(Level.WARNING, "The synchronized block at {0} ends before its transactional method commits, because that "
+                        + "is part of a joined request, a step or an effect of the guard. The next thread misses its writes. "
+                        + "Lock the rows in the database instead", frame);
+            }
+        }
+    }
+}

@@ -1,0 +1,174 @@
+package assent.steps;
+
+import static assent.steps.Service.openAccount;
+import static assent.steps.Service.readBalance;
+import static assent.steps.StepsTest.assertRefused;
+import static assent.steps.StepsTest.collectWarnings;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import assent.jta.AssentPropagation;
+import assent.jta.AssentPropagation.UnseenWritePolicy;
+import assent.steps.Shop.Code;
+import assent.steps.Shop.Way;
+import jakarta.persistence.EntityManagerFactory;
+import java.util.List;
+import java.util.function.IntConsumer;
+import org.apache.ibatis.annotations.Select;
+import org.apache.ibatis.annotations.Update;
+import org.apache.ibatis.session.ExecutorType;
+import org.mybatis.spring.SqlSessionFactoryBean;
+import org.mybatis.spring.SqlSessionTemplate;
+import org.springframework.core.task.AsyncTaskExecutor;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/** A joined request commits later than its methods end. It has the rows that it would have alone, or it is reported. */
+record LateCommitChecks(Service s) {
+    interface Balances {
+        @Select("select balance from account where id = #{id}")
+        long read(int id);
+
+        @Update("update account set balance = #{balance} where id = #{id}")
+        void write(int id, long balance);
+    }
+
+    static Balances createMapper(Service service, ExecutorType type) throws Exception {
+        SqlSessionFactoryBean factory = new SqlSessionFactoryBean();
+        factory.setDataSource(service.jdbc().getDataSource());
+        factory.getObject().getConfiguration().addMapper(Balances.class);
+        return new SqlSessionTemplate(factory.getObject(), type).getMapper(Balances.class);
+    }
+
+    void run() throws Exception {
+        boolean isPostgresql = s.database.startsWith("jdbc:postgresql");
+        checkMappersAndListeners();
+        if (isPostgresql) { // this service has no open-in-view
+            checkEntities();
+            checkAdvisoryLock();
+        }
+        checkMonitor();
+        AssentPropagation propagation = new AssentPropagation(s.jta, List.of(Service.KEY));
+        propagation.setUnseenWritePolicy(UnseenWritePolicy.REFUSE);
+        try {
+            checkRefusals(isPostgresql);
+        } finally {
+            propagation.setUnseenWritePolicy(UnseenWritePolicy.WARN);
+        }
+    }
+
+    private void join(Code handler) {
+        s.run(true, () -> s.call(s, handler));
+    }
+
+    /** The same handler alone and joined. */
+    private void compare(long expected, IntConsumer handler) {
+        int alone = openAccount(s.database);
+        int joined = openAccount(s.database);
+        handler.accept(alone);
+        join(() -> handler.accept(joined));
+        assertEquals(List.of(expected, expected), List.of(readBalance(s.database, alone), readBalance(s.database, joined)));
+    }
+
+    private void checkMappersAndListeners() throws Exception {
+        Balances simple = createMapper(s, ExecutorType.SIMPLE);
+        Balances batch = createMapper(s, ExecutorType.BATCH);
+        compare(15, id -> {
+            simple.read(id);
+            s.jdbc().update("update account set balance = 5 where id = ?", id);
+            simple.write(id, simple.read(id) + 10);
+        });
+        compare(15, id -> {
+            s.run(true, () -> batch.write(id, 10));
+            s.stock.add(id, 5, Way.JDBC);
+        });
+        compare(15, id -> {
+            s.run(true, () -> s.context.publishEvent(new Shop.BeforeCommit(() -> s.stock.add(id, 5, Way.JDBC))));
+            s.run(true, () -> simple.write(id, simple.read(id) * 3));
+        });
+    }
+
+    private void checkEntities() {
+        compare(20, id -> List.of(Way.JPA, Way.JDBC, Way.JPA, Way.JDBC).forEach(way -> s.stock.add(id, 5, way)));
+        compare(10, id -> {
+            s.stock.load(id).balance += 10;
+            s.stock.add(id, 10, Way.JPA);
+        });
+        compare(0, id -> {
+            Shop.Account saved = s.stock.load(id);
+            saved.balance += 10;
+            s.run(true, () -> SharedEntityManagerCreator.createSharedEntityManager(s.context.getBean(EntityManagerFactory.class))
+                    .merge(saved));
+            s.stock.add(id, -10, Way.JPA);
+        });
+        int account = openAccount(s.database);
+        join(() -> { // it relies on the request's transaction
+            Shop.Account earlier = s.stock.load(account);
+            s.run(true, () -> earlier.balance += 10);
+        });
+        assertEquals(10, readBalance(s.database, account));
+    }
+
+    private void checkAdvisoryLock() {
+        String attempt = "select pg_try_advisory_xact_lock(7)";
+        s.run(true, () -> {
+            s.call(s, () -> s.jdbc().queryForList(attempt));
+            assertEquals(false, Service.connect(s.database).queryForObject(attempt, Boolean.class));
+        });
+        assertEquals(true, Service.connect(s.database).queryForObject(attempt, Boolean.class));
+    }
+
+    private void checkMonitor() {
+        int account = openAccount(s.database);
+        Object lock = new Object();
+        for (boolean aroundStep : List.of(true, false)) {
+            assertEquals(aroundStep ? 0 : 1, collectWarnings("assent.spring", "The synchronized block", () -> join(() -> {
+                synchronized (lock) {
+                    if (aroundStep) {
+                        s.stock.runScripted(account, Shop.store(() -> s.run(true, () -> { })), 0);
+                    } else {
+                        s.run(true, () -> s.stock.add(account, 1, Way.JDBC));
+                    }
+                }
+            })).size());
+        }
+    }
+
+    private void checkRefusals(boolean isPostgresql) {
+        int account = openAccount(s.database);
+        Code write = () -> s.stock.add(account, 1, Way.JDBC);
+        String select = "select * from account where id = " + account;
+        assertRefused("does not learn it", () -> join(() -> s.context.publishEvent(new Shop.Receipt(1, ""))));
+        assertRefused("does not learn it", () -> join(() -> TransactionSynchronizationManager.registerSynchronization(
+                new TransactionSynchronization() {
+                    @Override
+                    public void afterCompletion(int status) {
+                    }
+                })));
+        assertRefused("hands work to another thread", () -> join(() -> {
+            write.run();
+            s.context.getBean("applicationTaskExecutor", AsyncTaskExecutor.class)
+                    .submit(() -> s.jdbc().queryForList(select)).get();
+        }));
+        assertRefused("ends before its caller commits", () -> join(() -> {
+            s.jdbc().queryForList(isPostgresql ? "select pg_advisory_lock(8), pg_advisory_unlock(8)"
+                    : select + " lock in share mode");
+            write.run();
+        }));
+        Code first = isPostgresql ? () -> s.jdbc().execute("set local search_path = public")
+                : () -> s.jdbc().queryForList(select);
+        Code second = () -> {
+            s.jdbc().queryForList(select);
+            write.run();
+        };
+        assertRefused(isPostgresql ? "SET LOCAL" : "from the snapshot", () -> join(() -> {
+            s.run(true, first);
+            s.run(true, second);
+        }));
+        join(() -> s.run(true, () -> {
+            first.run();
+            second.run();
+        }));
+        assertEquals(1, readBalance(s.database, account));
+    }
+}

@@ -1,0 +1,118 @@
+package assent.steps;
+
+import static assent.steps.Service.openAccount;
+import static assent.steps.Service.readBalance;
+import static assent.steps.Shop.store;
+import static assent.steps.StepsTest.assertRefused;
+import static assent.steps.StepsTest.collectWarnings;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import assent.client.Guard;
+import assent.steps.Shop.Code;
+import assent.steps.Shop.Way;
+import java.sql.Connection;
+import java.util.List;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.CyclicBarrier;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.stream.IntStream;
+import org.apache.ibatis.session.ExecutorType;
+
+/** Steps in a service that refuses doubtful work, except that of the step "take", and whose pool has four connections. */
+record StepResultChecks(Service s) {
+    private static final int POOL_SIZE = 4;
+
+    void run() throws Exception {
+        checkEmptySteps();
+        checkConfirms();
+        checkIsolation();
+        checkCallersCaches();
+        checkFullPool();
+        int account = openAccount(s.database);
+        Guard.unsigned(s.jdbc().getDataSource()).consume("steps", UUID.randomUUID().toString(),
+                (connection, call) -> s.run(true, () -> s.stock.runScripted(account, 0, 0)));
+        assertEquals(-1, readBalance(s.database, account));
+    }
+
+    private void checkEmptySteps() throws Exception {
+        int account = openAccount(s.database);
+        int refund = store(() -> s.stock.add(account, -1, Way.JDBC));
+        LateCommitChecks.Balances mapper = LateCommitChecks.createMapper(s, ExecutorType.SIMPLE);
+        for (Code work : List.<Code>of(() -> { }, () -> s.stock.load(account), () -> s.stock.add(0, 1, Way.JDBC),
+                () -> mapper.write(0, 1), () -> s.stock.take(account, 1, Way.JDBC))) {
+            assertRefused("has changed no row itself", () -> s.run(false, () -> s.stock.delegate(store(work), refund)));
+        }
+        s.run(false, () -> s.stock.delegate(store(() -> s.jdbc().queryForList("select credit(?)", account)), refund));
+        Service.await("all are compensated", () -> readBalance(s.database, account) == 0);
+        int request = store(() -> assertRefused("400", () -> s.call(s, () -> { })));
+        assertWarning("may undo it twice", () -> Service.awaitEnd(s.run(false,
+                () -> s.stock.delegate(store(() -> s.stock.add(account, 1, Way.JDBC)), request))));
+    }
+
+    /** The first confirm has read the row, and goes on once the other has read it too or waits for a lock. */
+    private void checkConfirms() throws Exception {
+        int account = openAccount(s.database);
+        List<Boolean> reads = new CopyOnWriteArrayList<>();
+        AtomicBoolean isFirst = new AtomicBoolean(true);
+        String waiters = s.database.startsWith("jdbc:postgresql") ? "select pid from pg_locks where not granted"
+                : "select id from information_schema.processlist where info like '%assent guard%for update' "
+                        + "and id <> connection_id()";
+        int script = store(() -> {
+            reads.add(true);
+            if (isFirst.getAndSet(false)) {
+                Service.await("the other confirm has arrived",
+                        () -> reads.size() > 1 || !Service.connect(s.database).queryForList(waiters).isEmpty());
+            }
+        });
+        Service.awaitEnd(s.run(true, () -> List.of(1, 2).forEach(line -> s.stock.promise(account, script))));
+        assertEquals(20, readBalance(s.database, account));
+    }
+
+    private void checkIsolation() throws Exception {
+        int account = openAccount(s.database);
+        List<Integer> levels = new CopyOnWriteArrayList<>();
+        int script = store(() -> levels.add(s.jdbc().execute((Connection connection) -> connection.getTransactionIsolation())));
+        Service.awaitEnd(s.run(false, () -> {
+            s.jta.setTransactionIsolation(Connection.TRANSACTION_SERIALIZABLE);
+            s.stock.runScripted(account, script, script);
+        }));
+        assertEquals(List.of(Connection.TRANSACTION_SERIALIZABLE, Connection.TRANSACTION_SERIALIZABLE), levels);
+    }
+
+    /** On MariaDB, the caller's snapshot makes any such read doubtful. */
+    private void checkCallersCaches() throws Exception {
+        if (!s.database.startsWith("jdbc:postgresql")) {
+            return;
+        }
+        int account = openAccount(s.database);
+        LateCommitChecks.Balances mapper = LateCommitChecks.createMapper(s, ExecutorType.SIMPLE);
+        s.run(true, () -> {
+            assertEquals(0, mapper.read(account));
+            s.stock.take(account, 1, Way.JDBC);
+            assertEquals(-1, mapper.read(account));
+        });
+        assertWarning("keeps the old values", () -> s.run(true, () -> {
+            s.stock.load(account);
+            s.stock.inherit(account);
+        }));
+    }
+
+    private void checkFullPool() {
+        int account = openAccount(s.database);
+        CyclicBarrier allHaveConnections = new CyclicBarrier(POOL_SIZE);
+        IntStream.range(0, POOL_SIZE).mapToObj(caller -> CompletableFuture.runAsync(() -> s.run(true, () -> {
+            s.jdbc().queryForList("select 1");
+            allHaveConnections.await();
+            s.stock.take(account, 1, Way.JDBC);
+        }), task -> new Thread(task).start())).toList().forEach(CompletableFuture::join);
+        assertEquals(-POOL_SIZE, readBalance(s.database, account));
+    }
+
+    private static void assertWarning(String text, Code work) {
+        List<String> warnings = collectWarnings("assent.spring", "This may be", work);
+        assertTrue(warnings.size() == 1 && warnings.get(0).contains(text), warnings.toString());
+    }
+}
