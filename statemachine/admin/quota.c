@@ -243,7 +243,8 @@ int sm_check_quota(struct sm *sm, struct assent_bytes bytes, int64_t now_us, cha
         return ASSENT_OK;
     const bool shared = command_needs(bytes, false, &ns).reach == REACH_CLUSTER;
     if (ns.size > NAMESPACE_BYTES_MAX ||
-        (!load_quota(sm_read(sm), ns, &q) && !(shared && load_quota(sm_read(sm), default_namespace, &q))) ||
+        (!load_quota(sm_read(sm), ns, &q) &&
+         !(shared && ns.size > 0 && load_quota(sm_read(sm), default_namespace, &q))) ||
         !begin_check(sm, bytes, &a, &command) || session_has_reply(a.txn, &command.session))
         return ASSENT_OK;
     a.now_us = MAX(a.now_us, now_us);
