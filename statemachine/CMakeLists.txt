@@ -62,6 +62,7 @@ add_library(assent_statemachine STATIC
     store/history.c
     store/live.c
     store/partition.c
+    store/recent.c
     store/rocks.c
     store/rocks_files.c
     store/store.c

@@ -5,13 +5,9 @@
  *   - Two checksums cover the key and the whole row.
  *   - A link, part of the hash of the next key, proves that no row is between the two.
  * An earlier version of a page passes these checks.  It differs in rows that changed recently, so a memo in
- * memory keeps the version of each of those.
- *
- * Most rows are counters, or last only as long as a step of a transaction.  A row that is put therefore stays
- * in memory, and reaches LMDB only if it still exists at the next commit. */
+ * memory keeps the version of each of those. */
 #include "statemachine/store/live.h"
 
-#include <bsd/sys/tree.h>
 #include <errno.h>
 #include <limits.h>
 #include <lmdb.h>
@@ -54,22 +50,6 @@ struct row {
     uint64_t key_hash;
 };
 
-/* A row that was put since the last commit.  Its key and value follow it. */
-struct recent_row {
-    RB_ENTRY(recent_row) tree;
-    struct assent_bytes key, value;
-    uint64_t key_hash, hash;
-    bool stored; /* LMDB has an earlier version */
-};
-RB_HEAD(recent_rows, recent_row);
-
-static inline int compare_rows(const struct recent_row *a, const struct recent_row *b)
-{
-    return bytes_compare(a->key, b->key);
-}
-
-RB_GENERATE_INTERNAL(recent_rows, recent_row, tree, compare_rows, __attribute__((unused)) static)
-
 struct live {
     MDB_env *env;
     MDB_txn *txn;
@@ -77,7 +57,6 @@ struct live {
         MDB_dbi dbi;
         MDB_cursor *cursor; /* the next row is often on the same page; NULL: not open */
         uint32_t first;     /* the link to the first row */
-        struct recent_rows recent;
     } tables[STORE_TABLE_NR];
     /* Of the last key in each slot that was changed or found absent.  Clients choose keys, so two of them may
      * have one hash. */
@@ -85,7 +64,6 @@ struct live {
         uint64_t version;
         uint8_t table, key_size, key[MEMO_KEY_BYTES];
     } memos[MEMOS];
-    uint64_t recent_bytes;
     char path[PATH_MAX];
 };
 
@@ -173,38 +151,15 @@ int live_open(struct live **out, const char *dir, uint64_t *limit_bytes, char *e
     return ASSENT_OK;
 }
 
-static void store_recent_row(struct live *live, enum store_table table, const struct recent_row *recent);
-
-static void drop_recent_row(struct live *live, struct table *t, struct recent_row *recent)
-{
-    live->recent_bytes -= sizeof(struct header) + recent->key.size + recent->value.size;
-    RB_REMOVE(recent_rows, &t->recent, recent);
-    free(recent);
-}
-
-static void empty_recent_rows(struct live *live, bool store)
-{
-    for (int i = 0; i < STORE_TABLE_NR; i++) {
-        for (struct recent_row *recent; (recent = RB_MIN(recent_rows, &live->tables[i].recent)) != NULL;) {
-            if (store)
-                store_recent_row(live, (enum store_table)i, recent);
-            drop_recent_row(live, &live->tables[i], recent);
-        }
-    }
-}
-
 void live_close(struct live *live)
 {
-    if (live == NULL)
-        return;
-    empty_recent_rows(live, false);
-    close_environment(live);
+    if (live != NULL)
+        close_environment(live);
     free(live);
 }
 
 void live_commit(struct live *live)
 {
-    empty_recent_rows(live, true);
     const size_t id = mdb_txn_id(live->txn);
     CALL_LMDB(mdb_txn_commit(live->txn), "commit");
     for (int i = 0; i < STORE_TABLE_NR; i++)
@@ -219,7 +174,7 @@ void live_commit(struct live *live)
 
 uint64_t live_measure_rows(struct live *live)
 {
-    uint64_t bytes = live->recent_bytes;
+    uint64_t bytes = 0;
     for (int i = 0; i < STORE_TABLE_NR; i++) {
         MDB_stat stat;
         CALL_LMDB(mdb_stat(live->txn, live->tables[i].dbi, &stat), "count");
@@ -296,21 +251,6 @@ static void verify_link(const struct table *t, const struct row *previous, const
 
 /* ---- reads ---- */
 
-static struct recent_row *find_recent_row(struct table *t, struct assent_bytes key)
-{
-    struct recent_row probe = {.key = key};
-    return RB_FIND(recent_rows, &t->recent, &probe);
-}
-
-static const struct recent_row *seek_recent_row(struct table *t, struct assent_bytes from, bool forward)
-{
-    struct recent_row probe = {.key = from};
-    struct recent_row *next = forward || from.size > 0 ? RB_NFIND(recent_rows, &t->recent, &probe) : NULL;
-    if (forward)
-        return next;
-    return next != NULL ? RB_PREV(recent_rows, NULL, next) : RB_MAX(recent_rows, &t->recent);
-}
-
 static struct table *open_table(struct live *live, enum store_table number)
 {
     struct table *t = &live->tables[number];
@@ -371,33 +311,20 @@ static bool search_key(const struct live *live, const struct table *t, struct as
     return false;
 }
 
-/* `row` comes from describe_key().  Sets its value, and returns whether LMDB has it. */
-static bool find_stored_row(struct live *live, struct row *row, uint64_t *hash)
-{
-    struct row previous, found;
-    const struct memo *memo = find_memo(live, row);
-    if (memo != NULL && memo->version == ABSENT) /* most settings are */
-        return false;
-    if (!search_key(live, open_table(live, row->table), row->key, &previous, &found)) {
-        write_memo(live, row);
-        return false;
-    }
-    *hash = verify_value(&found);
-    row->value = found.value;
-    return true;
-}
-
 bool live_get(struct live *live, enum store_table table, struct assent_bytes key, struct assent_bytes *value)
 {
-    uint64_t hash;
-    const struct recent_row *recent = find_recent_row(&live->tables[table], key);
-    if (recent != NULL)
-        *value = recent->value;
-    if (recent != NULL || live->tables[table].first == NO_LINK)
-        return recent != NULL;
-    struct row row = describe_key(table, key);
-    if (!find_stored_row(live, &row, &hash))
+    struct row previous, row;
+    if (live->tables[table].first == NO_LINK)
         return false;
+    const struct row sought = describe_key(table, key);
+    const struct memo *memo = find_memo(live, &sought);
+    if (memo != NULL && memo->version == ABSENT) /* most settings are */
+        return false;
+    if (!search_key(live, open_table(live, table), key, &previous, &row)) {
+        write_memo(live, &sought);
+        return false;
+    }
+    (void)verify_value(&row);
     *value = row.value;
     return true;
 }
@@ -406,7 +333,7 @@ bool live_seek(struct live *live, enum store_table table, struct assent_bytes fr
                struct assent_bytes *key, struct assent_bytes *value)
 {
     struct row previous = {.exists = false}, next = {.exists = false};
-    struct table *t = open_table(live, table);
+    const struct table *t = open_table(live, table);
     if (from.size == 0 && forward) {
         move_cursor(live, t, MDB_FIRST, &next);
         verify_link(t, &previous, &next);
@@ -414,13 +341,6 @@ bool live_seek(struct live *live, enum store_table table, struct assent_bytes fr
         read_previous(live, t, &next, &previous);
     }
     const struct row *row = forward ? &next : &previous;
-    const struct recent_row *recent = seek_recent_row(t, from, forward);
-    if (recent != NULL && (!row->exists || (forward ? bytes_compare(recent->key, row->key)
-                                                    : bytes_compare(row->key, recent->key)) <= 0)) {
-        *key = recent->key;
-        *value = recent->value;
-        return true;
-    }
     if (!row->exists)
         return false;
     (void)verify_value(row);
@@ -459,74 +379,33 @@ static void write_link(struct live *live, struct table *t, struct row previous, 
         free(copy);
 }
 
-static void store_recent_row(struct live *live, enum store_table table, const struct recent_row *recent)
-{
-    struct table *t = open_table(live, table);
-    struct row previous, next;
-    if (search_key(live, t, recent->key, &previous, &next) != recent->stored)
-        fail_damaged();
-    const struct row row = {
-        .exists = true,
-        .key = recent->key,
-        .value = recent->value,
-        .header = {compute_key_checksum(recent->key_hash, recent->value.size), (uint32_t)recent->hash,
-                   recent->stored ? next.header.link : compute_link(&next)},
-        .table = table,
-        .key_hash = recent->key_hash,
-    };
-    if (!recent->stored)
-        write_link(live, t, previous, compute_link(&row));
-    write_row(live, t, &row, recent->stored ? MDB_CURRENT : 0);
-}
-
-/* Copies the key of `model`, and leaves the bytes of the value undefined. */
-static struct recent_row *add_recent_row(struct live *live, struct table *t, struct recent_row model,
-                                         size_t value_size)
-{
-    struct recent_row *recent = store_require_memory(malloc(sizeof *recent + model.key.size + value_size));
-    *recent = model;
-    recent->key.base = memcpy(recent + 1, model.key.base, model.key.size);
-    recent->value = (struct assent_bytes){recent->key.base + recent->key.size, value_size};
-    RB_INSERT(recent_rows, &t->recent, recent);
-    live->recent_bytes += sizeof(struct header) + model.key.size + value_size;
-    return recent;
-}
-
 bool live_put(struct live *live, enum store_table table, struct assent_bytes key, struct assent_bytes value,
               struct row_sum *sum)
 {
-    struct table *t = &live->tables[table];
-    struct recent_row *recent = find_recent_row(t, key);
-    bool existed = recent != NULL;
-    if (recent == NULL) {
-        struct row row = describe_key(table, key);
-        struct recent_row model = {.key = key, .key_hash = row.key_hash};
-        existed = model.stored = t->first != NO_LINK && find_stored_row(live, &row, &model.hash);
-        recent = add_recent_row(live, t, model, value.size);
-    } else if (recent->value.size != value.size) {
-        struct recent_row model = *recent;
-        model.key = key;
-        drop_recent_row(live, t, recent);
-        recent = add_recent_row(live, t, model, value.size);
-    }
+    struct row previous, next, row = describe_key(table, key);
+    struct table *t = open_table(live, table);
+    const bool existed = search_key(live, t, key, &previous, &next);
+    row.exists = true;
+    row.value = value;
+    const uint64_t hash = totals_hash_row(row.key_hash, value, value.size);
+    row.header = (struct header){compute_key_checksum(row.key_hash, value.size), (uint32_t)hash,
+                                 existed ? next.header.link : compute_link(&next)};
     if (existed)
-        totals_remove_row(sum, recent->hash);
-    if (value.size > 0)
-        memcpy((uint8_t *)(recent + 1) + key.size, value.base, value.size);
-    recent->hash = totals_hash_row(recent->key_hash, value, value.size);
-    totals_add_row(sum, recent->hash);
+        totals_remove_row(sum, verify_value(&next));
+    else
+        write_link(live, t, previous, compute_link(&row));
+    write_row(live, t, &row, existed ? MDB_CURRENT : 0);
+    totals_add_row(sum, hash);
     return existed;
 }
 
-/* False: LMDB has no such row. */
-static bool delete_stored_row(struct live *live, enum store_table table, struct assent_bytes key,
-                              uint64_t *hash)
+bool live_delete(struct live *live, enum store_table table, struct assent_bytes key, struct row_sum *sum)
 {
     struct row previous, row;
     struct table *t = open_table(live, table);
     if (!search_key(live, t, key, &previous, &row))
         return false;
-    *hash = verify_value(&row);
+    totals_remove_row(sum, verify_value(&row));
     read_previous(live, t, &row, &previous);
     write_link(live, t, previous, row.header.link);
     MDB_val k = wrap_bytes(key), v;
@@ -535,20 +414,5 @@ static bool delete_stored_row(struct live *live, enum store_table table, struct 
     row.exists = false;
     row.key = key;
     write_memo(live, &row);
-    return true;
-}
-
-bool live_delete(struct live *live, enum store_table table, struct assent_bytes key, struct row_sum *sum)
-{
-    uint64_t hash = 0;
-    struct recent_row *recent = find_recent_row(&live->tables[table], key);
-    const bool stored = (recent == NULL || recent->stored) && delete_stored_row(live, table, key, &hash);
-    if (recent == NULL && !stored)
-        return false;
-    if (recent != NULL && recent->stored != stored)
-        fail_damaged();
-    totals_remove_row(sum, recent != NULL ? recent->hash : hash);
-    if (recent != NULL)
-        drop_recent_row(live, &live->tables[table], recent);
     return true;
 }

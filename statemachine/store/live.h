@@ -14,7 +14,7 @@ struct live;
 int live_open(struct live **out, const char *dir, uint64_t *limit_bytes, char *err, size_t err_size);
 /* Removes the file. */
 void live_close(struct live *live);
-/* Move the changes from the heap to the file. */
+/* Move the changed pages from the heap to the file. */
 void live_commit(struct live *live);
 
 bool live_get(struct live *live, enum store_table table, struct assent_bytes key, struct assent_bytes *value);

@@ -24,8 +24,8 @@
 #define DAMAGE_MARK "damaged"
 /* More than an open writes. */
 #define OPEN_BYTES 262144
-/* The memory of a batch is used again unless it exceeds this share of a memtable, as a divisor.  Batches under
- * heavy load are half as large, and fresh pages for each would take 7 % of a follower's event loop. */
+/* The memory of a batch is used again unless it exceeds this share of a memtable, as a divisor.  Batches
+ * under heavy load are half as large, and fresh pages for each would take 7 % of a follower's loop. */
 #define KEPT_BATCH_SHARE 4
 /* At either number, writers should pause. */
 #define UNFLUSHED_MEMTABLES_MAX 2

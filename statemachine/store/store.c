@@ -22,43 +22,24 @@ static const char place_key[] = "place";
 
 /* ---- rows, wherever they are ---- */
 
-/* A copy, because the key may lie in a page of LMDB that the write moves. */
-static struct assent_bytes copy_key(struct store_key *copy, struct assent_bytes key)
-{
-    key_init(copy);
-    key_tail(copy, key);
-    return key_bytes(copy);
-}
-
 static void put_row(struct store *store, enum store_table table, struct assent_bytes key,
                     struct assent_bytes value, bool is_new)
 {
-    struct store_key copy;
     assert(key.size >= 1 && key.size <= STORE_KEY_MAX);
     store->changes++;
-    if (partition_is_history(table, key)) {
+    if (partition_is_history(table, key))
         history_put(&store->history, table, key, value, is_new);
-        return;
-    }
-    key = copy_key(&copy, key);
-    struct value *row = value_copy(&store->history.values, value);
-    const bool existed =
-        live_put(store->live, table, key, value_bytes(row), &store->history.totals.live[table]);
-    cache_set(store->history.cache, KEYSPACE_LIVE + table, key, row, existed);
+    else
+        recent_put(store->recent, table, key, value, &store->history.totals.live[table]);
 }
 
 static bool delete_row(struct store *store, enum store_table table, struct assent_bytes key)
 {
-    struct store_key copy;
     assert(key.size >= 1 && key.size <= STORE_KEY_MAX);
     store->changes++;
     if (partition_is_history(table, key))
         return history_delete(&store->history, table, key);
-    key = copy_key(&copy, key);
-    if (!live_delete(store->live, table, key, &store->history.totals.live[table]))
-        return false;
-    cache_set(store->history.cache, KEYSPACE_LIVE + table, key, NULL, true);
-    return true;
+    return recent_delete(store->recent, table, key, &store->history.totals.live[table]);
 }
 
 void store_append_row(struct store *store, enum store_table table, struct assent_bytes previous,
@@ -211,7 +192,7 @@ static bool get_value(struct store_txn *txn, enum store_table table, struct asse
     if (partition_is_history(table, key))
         return history_get(txn->history, table, key, value, size);
     if (txn->snapshot == NULL)
-        return live_get(txn->store->live, table, key, value);
+        return recent_get(txn->store->recent, table, key, value);
     struct value *row = cache_get(txn->history->cache, KEYSPACE_LIVE + table, key);
     if (row != NULL)
         *value = values_hold(&txn->history->values, row);

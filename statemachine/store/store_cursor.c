@@ -56,7 +56,7 @@ static bool find_live_row(struct cursor *x, struct cache_search search, struct a
     struct store_key found;
     struct history *h = x->txn->history;
     if (x->txn->snapshot == NULL)
-        return live_seek(x->txn->store->live, x->table, search.from, search.forward, key, value);
+        return recent_seek(x->txn->store->recent, x->table, search.from, search.forward, key, value);
     search.scan = search.scan != NULL ? &x->live_scan : NULL;
     struct value *row = cache_find(h->cache, KEYSPACE_LIVE + x->table, &search, &found);
     if (row == NULL)

@@ -35,6 +35,17 @@
 
 /* ---- batches ---- */
 
+static uint64_t measure_changes(const struct store *s)
+{
+    return cache_measure_changes(s->history.cache) + recent_measure_rows(s->recent);
+}
+
+static void write_changes(struct store *s)
+{
+    recent_write_back(s->recent, &s->history.values);
+    cache_write_back(s->history.cache);
+}
+
 void store_write_batch(struct store *s)
 {
     struct value *counters = value_create(&s->history.values, TOTALS_COUNTERS_BYTES);
@@ -43,8 +54,7 @@ void store_write_batch(struct store *s)
     totals_encode_sums(&s->history.totals, s->writer.place.index, s->writer.digest, sums->bytes);
     cache_set(s->history.cache, KEYSPACE_COUNTERS, bytes_of("totals"), counters, true);
     cache_set(s->history.cache, KEYSPACE_SUMS, bytes_of("totals"), sums, true);
-    cache_write_back(s->history.cache);
-    live_commit(s->live);
+    write_changes(s);
     s->unsettled = false;
     s->changes_settled = s->changes;
     s->commits_unsettled = 0;
@@ -57,15 +67,14 @@ void store_write_batch(struct store *s)
 
 static bool exceeds_share(const struct store *s, unsigned share)
 {
-    return cache_measure_changes(s->history.cache) >= s->memory_bytes / share;
+    return measure_changes(s) >= s->memory_bytes / share;
 }
 
 void store_write_partial_batch(struct store *s)
 {
     if (!exceeds_share(s, BATCH_SHARE))
         return;
-    cache_write_back(s->history.cache);
-    live_commit(s->live);
+    write_changes(s);
     if (rocks_is_behind(s->rocks))
         (void)rocks_flush(s->rocks); /* a failure also fails the next write */
 }
@@ -101,7 +110,7 @@ int store_sync(struct store *s)
 
 static uint64_t measure_rows(const struct store *s)
 {
-    return s->history.totals.bytes + live_measure_rows(s->live);
+    return s->history.totals.bytes + live_measure_rows(s->live) + recent_measure_rows(s->recent);
 }
 
 /* Ordinary compactions follow writes, and deletions write little.  The amount deleted pays for this one. */
@@ -136,9 +145,10 @@ struct store_space store_space(struct store_txn *txn)
 /* A commit of LMDB copies each page that it changes, and the old ones are free two commits later. */
 uint64_t store_reserve_space(struct store *s, uint64_t other_bytes)
 {
-    const uint64_t rows = live_measure_rows(s->live), file = live_measure_file(s->live);
+    const uint64_t rows = live_measure_rows(s->live) + recent_measure_rows(s->recent);
+    const uint64_t file = live_measure_file(s->live);
     const uint64_t peak = rows + 2 * MIN(rows, BATCH_CHANGES_MAX * UINT64_C(4096));
-    const uint64_t kept = other_bytes + (peak - MIN(peak, file)) + cache_measure_changes(s->history.cache);
+    const uint64_t kept = other_bytes + (peak - MIN(peak, file)) + measure_changes(s);
     s->reserve_bytes = rocks_reserve_space(s->rocks, kept);
     return s->reserve_bytes;
 }
@@ -158,9 +168,11 @@ bool store_is_large(const struct store *s)
 static void close_parts(struct store *s)
 {
     values_release(&s->history.values, 0);
+    recent_close(s->recent);
     cache_close(s->history.cache);
     live_close(s->live);
     rocks_close(s->rocks);
+    s->recent = NULL;
     s->history.cache = NULL;
     s->live = NULL;
     s->rocks = NULL;
@@ -185,6 +197,7 @@ static int open_parts(struct store *s, bool verify, enum store_found *found, cha
         code = live_open(&s->live, s->dir, &s->limit_bytes, err, err_size);
     if (code == ASSENT_OK) {
         s->history.cache = cache_open(s->rocks, NULL, &s->history.values, s->memory_bytes / CLEAN_SHARE);
+        s->recent = recent_open(s->live, s->history.cache);
         code = store_load(s, verify, found, err, err_size);
     }
     if (code != ASSENT_OK)

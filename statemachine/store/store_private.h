@@ -4,7 +4,8 @@
  *   store.c         transactions, rows, digest              store_cursor.c  cursors
  *   store_load.c    the scan at open                        totals.h        what scans must find
  *   live.h          the live state, in LMDB                 history.h       the other rows
- *   cache.h         changes on their way to RocksDB         rocks.h         RocksDB */
+ *   cache.h         changes on their way to RocksDB         rocks.h         RocksDB
+ *   recent.h        changes on their way to LMDB */
 #ifndef STATEMACHINE_STORE_PRIVATE_H
 #define STATEMACHINE_STORE_PRIVATE_H
 
@@ -12,7 +13,7 @@
 
 #include "statemachine/store/failure.h"
 #include "statemachine/store/history.h"
-#include "statemachine/store/live.h"
+#include "statemachine/store/recent.h"
 #include "statemachine/store/store.h"
 
 /* No table holds larger values; a transaction's branches are rows of their own. */
@@ -35,6 +36,7 @@ struct store {
     enum store_found found;
     struct rocks *rocks;
     struct live *live;
+    struct recent *recent;
     struct history history;
     uint64_t writes[STORE_TABLE_NR];
     struct store_txn writer;
