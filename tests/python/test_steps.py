@@ -774,3 +774,29 @@ def test_requests_leave_a_connection_of_the_pool_to_their_steps(client, resource
         app.add_middleware(assent.fastapi.JoinMiddleware, engines={"postgresql": engine}, steps=steps, client=client)
         list(pool.map(order, range(4)))
     engine.dispose()
+
+
+@pytest.mark.parametrize("stack", [stack for stack in stacks.list_stacks() if stack.layer is stacks.Driver], ids=str)
+def test_a_step_on_a_drivers_connection_that_changes_no_row(request, assent_node, stack, caplog):
+    server, account, is_async = request.getfixturevalue(stack.server), secrets.token_hex(8), stacks.is_async(stack.driver)
+    server.run(f"insert into account values ('{account}', 100)")
+
+    async def test(layer):
+        async def debit_async(connection, amount: int):
+            sql = f"update account set balance = balance - {amount} where id = '{account}' and balance >= {amount}"
+            await (connection.execute(sql) if stack.driver == "asyncpg" else layer.execute(sql))
+            await layer.execute("select 1 from account")
+
+        def debit(connection, amount: int):
+            finish(debit_async(connection, amount))
+
+        function = debit_async if is_async else debit
+        steps = assent.Steps(lambda: contextlib.nullcontext(layer.handle), url="http://stock", key=KEY)
+        step = steps.saga_step(compensate=function)(function)
+        async with enter((assent.AsyncClient if is_async else assent.Client)(assent_node.url, timeout=90)) as client:
+            for amount, report in (1, ""), (500, "logged"):
+                with stacks.expect_report(report, "has returned without a write", caplog):
+                    async with enter(client.transaction()):
+                        await resolve(step(amount))
+
+    stack.run(server, test)

@@ -21,7 +21,15 @@ from typing import Any, ClassVar
 from ._blocking import is_blocking, resolve, run, shield, sleep
 from ._deadlines import alarms
 from ._errors import Error
-from ._psycopg_hooks import Precede, continued, derive_cursor, install_psycopg2_hooks, install_psycopg_hooks, observers
+from ._psycopg_hooks import (
+    Observer,
+    Precede,
+    continued,
+    derive_cursor,
+    install_psycopg2_hooks,
+    install_psycopg_hooks,
+    observers,
+)
 from ._sql_text import strip_values
 
 Row = tuple[Any, ...]
@@ -115,6 +123,16 @@ class Database:
         self._replaced: list[tuple[object, str, object]] = []  # with what an instrumentation had put in its place
         self._is_ending = False
         self._is_observed = False
+        self.on_empty_result: Callable[[], object] = int  # called if the running statement changes no row
+
+    def _note_result(self, rows: object) -> None:
+        report, self.on_empty_result = self.on_empty_result, int
+        if rows == 0:
+            report()
+
+    def count_changes(self) -> int | None:
+        """The rows that the connection has changed, if the driver knows that."""
+        return None
 
     async def execute(self, sql: str, *values: str | int) -> Row | None:
         """Run a statement with `?` for each value, and return its first row."""
@@ -416,7 +434,7 @@ class Psycopg(PostgreSql):
         return bool(self.connection.info.transaction_status == 0)  # libpq's PQTRANS_IDLE
 
     def intercept_statements(self, precede: Precede) -> bool:
-        observers[id(self.connection)], self._is_observed = precede, True
+        observers[id(self.connection)], self._is_observed = Observer(precede, self._note_result), True
         return self._hook_cursors()
 
     def _hook_cursors(self) -> bool:
@@ -557,7 +575,15 @@ class Asyncpg(PostgreSql):
                 await precede(finders[name](*args, **options), name != "prepare")
             finally:
                 section._acquired = was_acquired
-            return await method(*args, **options)
+            try:
+                result = await method(*args, **options)
+            except Exception:
+                self._note_result(0)
+                raise
+            status = result[1] if isinstance(result, tuple) else result  # such as "UPDATE 0", if the caller gets it
+            if name != "prepare":
+                self._note_result(0 if status in ("UPDATE 0", b"UPDATE 0", "DELETE 0", b"DELETE 0") else None)
+            return result
 
         finders: dict[str, Callable[..., str]] = {
             "query": lambda query, *_, **__: query,
@@ -711,10 +737,13 @@ class MySql(Database):
             self._wait_seconds = seconds  # the server's limit starts anew with each wait
             await resolve(query(f"set {self.LIMIT_WAIT.format(seconds)}"))
         try:
-            return await resolve(query(sql, *args, **options))
+            result = await resolve(query(sql, *args, **options))
         except Exception as error:  # the same for COMMIT, DDL and ROLLBACK, also that of a procedure
             self.is_rollback_only |= error.args[:1] == (ER_XAER_RMFAIL,)
+            self._note_result(0)
             raise
+        self._note_result(self.connection.affected_rows())
+        return result
 
     def intercept_statements(self, precede: Precede) -> bool:
         self._precede = precede
@@ -791,6 +820,9 @@ class Sqlite(Database):
         with contextlib.closing(self.connection.cursor()) as cursor:
             cursor.row_factory = None
             return list(cursor.execute(sql, values))
+
+    def count_changes(self) -> int | None:
+        return int(self.connection.total_changes)
 
     def needs_marker_now(self) -> bool:
         return self.connection.in_transaction is True  # `is_closed()` is true in a thread that may not use it

@@ -116,7 +116,7 @@ class GuardedBlock:
 
     keeps_empty_work = False  # a cancel whose try has not committed may write
     register: Callable[[], Awaitable[Call]] | None = None  # replaces the call, once the transaction has begun
-    check_work: Callable[[Block], None] | None = None  # after the flush
+    check_work: Callable[[Block, bool], None] | None = None  # gets the result of `Local.may_have_written()`
     is_committed = False
 
     def __init__(
@@ -175,6 +175,7 @@ class GuardedBlock:
                     local.markers = Markers(local.database, local.owner, "its database", self._table, scope)
                     enclosing, scope.tables = scope.tables, Tables(scope, scope.tables)
                     scope.tables.watch(local)
+                    local.record_writes(scope.effects[-1])
                     if enclosing is not None:
                         self._note_tables = functools.partial(enclosing.note_commit, scope.tables)
                 is_try = self._call.op == "try"  # which its cancel undoes
@@ -202,11 +203,12 @@ class GuardedBlock:
                 await local.markers.check()
             self._has_written = earlier_writes is not None and await local.count_writes() > earlier_writes
             local.runs_hooks = verdict == "RUN" or not self._has_written  # they would announce discarded work
+            may_have_written = local.may_have_written()
             await self._finish(verdict)
             if verdict == "RUN":
                 check_losses(scope)
                 if self.check_work is not None:
-                    self.check_work(scope)
+                    self.check_work(scope, may_have_written)
             if self._before_commit is not None and verdict == "RUN":
                 await self._before_commit()
             if handler is not None and verdict == "RUN":

@@ -19,7 +19,7 @@ from ._errors import Error
 from ._handler import current_handler
 from ._late_tasks import watch_connection
 from ._local_settings import LocalSettings
-from ._savepoints import Markers, follow_savepoints, parse_savepoints
+from ._savepoints import Effect, Markers, follow_savepoints, parse_savepoints
 from ._unseen_writes import TableUsage
 
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
@@ -63,6 +63,7 @@ class Local:
         self.markers: Markers | None = None
         self.usage: TableUsage | None = None
         self.settings: LocalSettings | None = None  # of a joined request
+        self._earlier_changes: int | None = None
         self.parent: Call | None = None  # a global transaction that may undo this one after its commit
         self.before_commit: dict[object, Callable[[], Awaitable[None]]] = {}  # they follow all other statements
 
@@ -125,12 +126,25 @@ class Local:
         except Exception as error:
             raise Error("CONFLICT", ENDED) from error
 
+    def record_writes(self, effects: list[Effect]) -> None:
+        """Add the writes of a step to `effects`, unless the hooks of a framework do that."""
+        database = self.database
+
+        def record_write() -> None:
+            effects.append(effect := Effect("write", "a write of a step", self.owner))
+            database.on_empty_result = functools.partial(setattr, effect, "kind", "statement")
+
+        if self.usage is not None and not self.has_framework:
+            self.usage.on_write = record_write
+        self._earlier_changes = database.count_changes()
+
     def may_have_written(self) -> bool:
-        """In a way that no framework has reported."""
-        if self.usage is not None and self.usage.has_unnamed_write:
-            return True
-        is_seen = self.usage is not None and self.markers is not None and self.markers.sees_statements
-        return not self.has_framework and (not is_seen or (self.usage is not None and self.usage.has_named_write))
+        """In a way that is not among the effects.  Call it before the guard's own writes."""
+        if self.usage is None or self.markers is None:
+            return not self.has_framework
+        if self.has_framework or self.markers.sees_statements:
+            return self.usage.has_unnamed_write
+        return self._earlier_changes is None or self.database.count_changes() != self._earlier_changes
 
     def check_flushed(self) -> None:
         """Fail if the framework has changes that were made after `flush()`."""

@@ -6,8 +6,8 @@ import gc
 import inspect
 import sys
 import weakref
-from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
-from typing import Any
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
+from typing import Any, NamedTuple
 
 from ._blocking import run
 from ._scope import is_new_call_stack, warn_once
@@ -22,13 +22,29 @@ HIDDEN_CURSOR = (
     "unnoticed: open the cursors after tx.join(), and do not pass psycopg2.extensions.cursor as their factory"
 )
 
-observers: dict[int, Precede] = {}  # by the id of the connection
+
+class Observer(NamedTuple):
+    precede: Precede
+    follow: Callable[[int | None], None]  # gets the number of rows
+
+    @contextlib.contextmanager
+    def follow_result(self, cursor: Any) -> Iterator[None]:
+        rows: int | None = 0
+        try:
+            yield
+            rows = getattr(cursor, "rowcount", None)
+        finally:
+            self.follow(rows)
+
+
+observers: dict[int, Observer] = {}  # by the id of the connection
 # The ids of psycopg2's connections on which a guarded block has begun another transaction.
 continued: set[int] = set()
 observed_cursors: weakref.WeakSet[type] = weakref.WeakSet()
 
 
-def describe_query(cursor: Any, query: Any = "", *_: object, **__: object) -> str:
+def describe_query(cursor: Any, query: Any = "", *_: object, **named: object) -> str:
+    query = query or named.get("statement", "")  # of copy()
     if hasattr(query, "as_string"):
         query = query.as_string(cursor)
     return query.decode(errors="replace") if isinstance(query, bytes) else str(query)
@@ -46,14 +62,18 @@ def wrap_method(original: Callable[..., Any], describe: Callable[..., str]) -> C
     """Of a cursor, or of a `transaction()` of psycopg."""
 
     def send(owner: Any, /, *args: Any, **options: Any) -> Any:
-        if precede := observers.get(id(owner.connection)):
-            run(precede(describe(owner, *args, **options), True))
-        return original(owner, *args, **options)
+        if (observer := observers.get(id(owner.connection))) is None:
+            return original(owner, *args, **options)
+        run(observer.precede(describe(owner, *args, **options), True))
+        with observer.follow_result(owner if original.__name__ == "execute" else None):
+            return original(owner, *args, **options)
 
     async def send_async(owner: Any, /, *args: Any, **options: Any) -> Any:
-        if precede := observers.get(id(owner.connection)):
-            await precede(describe(owner, *args, **options), True)
-        return await original(owner, *args, **options)
+        if (observer := observers.get(id(owner.connection))) is None:
+            return await original(owner, *args, **options)
+        await observer.precede(describe(owner, *args, **options), True)
+        with observer.follow_result(owner if original.__name__ == "execute" else None):
+            return await original(owner, *args, **options)
 
     return functools.wraps(original)(send_async if inspect.iscoroutinefunction(original) else send)
 
@@ -76,8 +96,8 @@ def install_psycopg_hooks() -> None:
 
     @contextlib.asynccontextmanager
     async def copy(cursor: Any, /, *args: Any, **options: Any) -> AsyncIterator[Any]:
-        if precede := observers.get(id(cursor.connection)):
-            await precede("copy", True)
+        if observer := observers.get(id(cursor.connection)):
+            await observer.precede(describe_query(cursor, *args, **options), True)
         async with open_copy(cursor, *args, **options) as stream:
             yield stream
 
@@ -112,6 +132,7 @@ def derive_cursor(factory: Any) -> type:
     import psycopg2.extensions
 
     def wrap(original: Callable[..., Any]) -> Callable[..., Any]:
+        @functools.wraps(original)
         def send(cursor: Any, /, *args: Any, **options: Any) -> Any:
             connection = cursor.connection
             if connection.cursor_factory is type(cursor) and connection.info.transaction_status == 0:

@@ -179,8 +179,6 @@ class Markers:
             return
         if self.precede is not None:
             await self.precede(sql)
-        if is_executed and not self._is_asking:
-            self.observe(sql)
         commands, scope = parse_savepoints(sql), find_scope()
         stacks = tuple(scope.savepoints.items()) if scope is not None else ()
         others = [span for key, stack in stacks if key is not self._owner and key is not self for _, span in stack[-1:]]
@@ -199,6 +197,8 @@ class Markers:
                 await self._count_writes(scope if enclosing else None)
         self._prepared = None if is_executed else sql
         if is_executed:
+            if not self._is_asking:
+                self.observe(sql)
             self.follow(commands)
             self._may_be_lost |= is_hidden
             if is_hidden and scope is not None:  # it may set a savepoint, so the other members count their writes

@@ -531,13 +531,13 @@ async def open_work(declaration: Declaration, handle: object, deadline: float | 
     return Work(local, "RUN", () if isinstance(declaration.database, DjangoAlias) else (given,))
 
 
-def check_work(declaration: Declaration, work: Work, scope: Block) -> None:
+def check_work(declaration: Declaration, work: Work, scope: Block, may_have_written: bool) -> None:
     """A function that has returned without leaving a write may have declined, or swallowed its error."""
     local, function, is_step = work.local, work.function, work.function is declaration.function
     if function is None or (is_step and (declaration.keeps_result or declaration.always_compensates)):
         return  # its callbacks can tell
     writes = [one for one in scope.effects[-1] if one.kind == "write" and one.connection is local.owner]
-    if any(not write.is_undone for write in writes) or local.may_have_written():
+    if any(not write.is_undone for write in writes) or may_have_written:
         return
     if writes:
         raise Error("INVALID", f"{function.name} has returned after all its writes were rolled back: raise the error")

@@ -9,7 +9,7 @@ import collections
 import re
 import time
 import zlib
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Literal, get_args
 
 from ._database import Database
@@ -31,7 +31,6 @@ WRITE = re.compile(
     rf"\b(?:(?:insert|replace|merge)\s+(?:ignore\s+)?into|(?<!for )(?<!key )(?<!do )update|delete\s+from|copy)\s+{NAME}"
 )
 DATA_STATEMENT = re.compile(r"\b(?:select|insert|replace|merge|update|delete|call|copy)\b")
-OWN_STATEMENT = re.compile(r"\bassent_|\bpg_catalog\.")
 WORD = re.compile(r"[\w$]+")
 LOCKING_READ = re.compile(r"\bfor\s+(?:no\s+key\s+)?(?:update|share)\b|\block\s+in\s+share\b")
 INCREMENT = re.compile(r"""\b(\w+)[`"]?\s*=\s*\(*(?:[`"\w]+\.)?[`"]?\1\b""")
@@ -137,7 +136,7 @@ class TableUsage:
     def __init__(self, tables: Tables, names: Sequence[str], has_snapshot: bool) -> None:
         """Of the database's names, the first is the most exact.  A snapshot hides the commits after the first read."""
         self.names = names
-        self.has_named_write = False
+        self.on_write: Callable[[], object] = int
         self.has_unnamed_write = False  # it has called a routine
         self.overwrite: tuple[str, float] | None = (
             None  # the table that the running statement overwrites, and since when
@@ -160,10 +159,12 @@ class TableUsage:
         text = (strip_values(sql) if is_exact else sql[:PREFIX_CHARACTERS]).lower().lstrip()
         if not DATA_STATEMENT.search(text):
             return
-        written = {table for table in WRITE.findall(text) if not table.startswith("assent_")}
-        if not written and OWN_STATEMENT.search(text):
+        named = () if text.startswith("select") and ";" not in text else WRITE.findall(text)
+        written = {table for table in named if not table.startswith("assent_")}
+        if not written and ("assent_" in text or "pg_catalog." in text):
             return
-        self.has_named_write |= bool(written)
+        if written:
+            self.on_write()
         self.has_unnamed_write |= not written and ROUTINE_CALL.search(text) is not None
         if resource in tables._indirect or text.startswith("call "):
             written.add(ANY)
@@ -177,7 +178,7 @@ class TableUsage:
         self.overwrite = (overwritten, time.monotonic()) if overwritten else None
         if tables._unseen or self._stale:
             self._check(INSERT.sub(" ", text), overwritten)
-        if tables._block.is_joined and tables._block.step is None and UNLOCK.search(text):
+        if tables._block.is_joined and tables._block.step is None and "lock" in text and UNLOCK.search(text):
             tables.report(UNLOCKED)
 
     def _check(self, text: str, overwritten: str | None) -> None:
