@@ -24,15 +24,31 @@ class Server:
 
     def __enter__(self):
         super().__enter__()
+        self._idle = {}
         self.name = self.resource["kind"]
         self.run("create table account (id varchar(64) primary key, balance bigint not null check (balance >= 0))")
         with contextlib.closing(self.connect()) as connection:
             assent.Guard(key=None).create_table(connection)
         return self
 
+    def __exit__(self, *exception):
+        for connection in self._idle.pop(os.getpid(), ()):
+            connection.close()
+        return super().__exit__(*exception)
+
     def run(self, sql, values=None):
-        with contextlib.closing(self.connect(autocommit=True)) as connection:
-            return execute(connection, sql, values)
+        """It keeps its connections, because opening one costs more than most tests' statements."""
+        idle = self._idle.setdefault(os.getpid(), [])  # a test may fork
+        try:
+            connection = idle.pop()
+        except IndexError:
+            connection = self.connect(autocommit=True)
+        with contextlib.ExitStack() as stack:
+            stack.callback(connection.close)
+            rows = execute(connection, sql, values)
+            stack.pop_all()
+        idle.append(connection)
+        return rows
 
     def balance(self, account):
         return self.run("select balance from account where id = %s", [account])[0][0]
@@ -106,7 +122,9 @@ class Sqlite:
         connection.execute("pragma synchronous = off")
         return connection
 
-    run = Server.run
+    def run(self, sql, values=None):
+        with contextlib.closing(self.connect(autocommit=True)) as connection:
+            return execute(connection, sql, values)
 
 
 class Cluster(nodes.Cluster):
