@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import functools
 import secrets
+import threading
 import zlib
 
 import django.conf
@@ -16,7 +17,9 @@ import requests.auth
 import servers
 import sqlalchemy
 import test_propagation
+from django.core.cache import cache
 from django.db import connections
+from django.db.backends.signals import connection_created
 from processes import until
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
@@ -28,7 +31,7 @@ from test_stacks import admin, mysql_resource  # noqa: F401
 import assent
 import assent.fastapi
 import assent.requests
-from assent import _joined, _lock_waits, _scope, _unseen_writes
+from assent import _joined, _scope, _unseen_writes
 from assent._blocking import run
 
 caller, client, service = test_propagation.caller, test_propagation.client, test_propagation.service
@@ -193,7 +196,8 @@ def test_a_table_that_an_earlier_request_has_changed(caller, service, monkeypatc
             (insert, "delete from entry where account_id is null and 1 = 0", "refuse", False, "refused"),
             (insert, "select count(*) from entry", "allow", False, ""),
             (insert, "select count(*) as declared from entry", "refuse", False, ""),
-            (insert, insert, "refuse", False, ""), (insert, "select 'entry' from account", "refuse", False, ""),
+            (insert, f"{insert} returning entry.account_id", "refuse", False, ""),
+            (insert, "select 'entry' from account", "refuse", False, ""),
             ("select 1 from entry", "select 1 from entry", "refuse", False, ""),
             (insert, "select 1 from account", "warn", True, "logged")]:
         monkeypatch.setitem(_unseen_writes.is_indirect, service.server.name, is_indirect)
@@ -389,17 +393,82 @@ def test_an_update_of_no_row_is_no_uncommitted_change(caller, service, caplog):
 def test_an_update_of_a_row_that_was_read_during_another_transactions_change(caller, service, caplog):
     """As under a lock of the application, which ends with the first request."""
     def order():
-        with contextlib.suppress(assent.Error), caller.client.transaction():  # MariaDB may refuse the update
+        with contextlib.suppress(assent.Error), caller.client.transaction(wait=90):  # MariaDB may refuse the update
             caller.credit()
 
-    _lock_waits.reported.clear()
+    _unseen_writes.reported_tables.clear()
+    until(lambda: not service.server.list_prepared(), "no branch is prepared")
+    with expect_report("", "has read without a lock", caplog):
+        order()
+        order()
+    has_read, has_committed = threading.Event(), threading.Event()
     with expect_report("logged", "has read without a lock", caplog), concurrent.futures.ThreadPoolExecutor(1) as pool:
-        with caller.client.transaction(timeout_ms=600_000):
+        with caller.client.transaction(wait=90):
             caller.credit()
+            service.then = lambda _: has_read.set() or has_committed.wait(120)  # before the flush
             with assent.outside():
                 second = pool.submit(order)
-            until(lambda: "has read without a lock" in caplog.text, "the wait is noticed")
+            assert has_read.wait(120)
+        has_committed.set()
         second.result()
+
+
+@for_services("fastapi-psycopg", "django-wsgi")
+def test_a_listener_that_runs_before_the_handler_is_logged(caller, service, caplog):
+    def choose_tenant(*_, **__):
+        pass
+
+    with expect_report("", "has run when the request joined", caplog), caller.client.transaction():
+        caller.http.post("/hook")
+    if service.engine:
+        sqlalchemy.event.listen(service.engine, "begin", choose_tenant)
+    else:
+        connection_created.connect(choose_tenant)
+    with expect_report("logged", "choose_tenant has run when the request joined", caplog), caller.client.transaction():
+        caller.http.post("/hook")
+    connection_created.disconnect(choose_tenant)
+
+
+@for_services("django-asgi")
+def test_hooks_caches_and_routines_that_outlast_a_local_transaction(caller, service, no_atomic_requests, caplog):
+    def add_hooks(alias, numbers):
+        for number in numbers:
+            with django.db.transaction.atomic(alias):
+                django.db.transaction.on_commit(lambda: number, alias)
+
+    def write(alias):
+        DjangoAccount.objects.using(alias).create(id=secrets.token_hex(8), balance=0)
+
+    def call(alias, sql):
+        with django.db.transaction.atomic(alias):
+            connections[alias].cursor().execute(sql)
+
+    service.server.run("create or replace function use_tenant() returns text language sql "
+                       "as $$select set_config('search_path', 't2, public', true)$$")
+    for service.then, message, report in [
+            (lambda alias: add_hooks(alias, [1]), "a variable of an on_commit() hook", ""),
+            (lambda alias: add_hooks(alias, [1, 2]), "a variable of an on_commit() hook", "logged"),
+            (lambda alias: django.db.transaction.on_commit(lambda: write(alias), alias), "after the caller's commit", "logged"),
+            (lambda alias: cache.set("seen", 1), "writes to the cache", ""),
+            (lambda alias: cache.set("seen", 1) or write(alias), "writes to the cache", "logged"),
+            (lambda alias: call(alias, "select now()"), "a routine has changed", ""),
+            (lambda alias: call(alias, "select use_tenant()"), "a routine has changed", "logged")]:
+        with expect_report(report, message, caplog):
+            with caller.client.transaction(wait=90):
+                caller.http.post("/hook")
+            until(lambda: all(thread.name != "assent-hooks" for thread in threading.enumerate()), "the hooks have ended")
+    service.server.run("drop function use_tenant")
+
+
+@for_services("fastapi-psycopg")
+def test_an_authentication_may_add_to_the_query(caller):
+    def add_key(request):
+        request.url = request.url.copy_add_param("key", "1")
+        return request
+
+    with caller.debit():
+        caller.credit(auth=add_key)
+    assert caller.read_balances() == (75, 125)
 
 
 def test_a_branch_that_may_overwrite_its_own_step(client, resources, caplog):

@@ -251,6 +251,24 @@ def test_an_error_after_a_committed_block_stops_only_a_strict_guard(participant,
 
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "fastapi-session-psycopg"])
+def test_a_block_whose_writes_were_all_rolled_back_is_reported(participant, caplog):
+    async def plan(participant, handle, open_block):
+        async with open_block():
+            with contextlib.suppress(KeyError):
+                async with enter(django.db.transaction.atomic(handle) if handle == "bank" else handle.begin_nested()):
+                    await participant.add(handle, 10)
+                    await resolve(handle == "bank" or handle.flush())
+                    raise KeyError
+        return 200, {}
+
+    for is_strict, report, status in (False, "logged", 200), (True, "", 500):
+        participant.guard = type(participant.guard)(key=None, strict=is_strict)
+        participant.begin()
+        with stacks.expect_report(report, "The block still commits", caplog):
+            assert participant.call(plan) == status
+
+
+@pytest.mark.parametrize("kind", ["django-alias-psycopg", "fastapi-session-psycopg"])
 def test_a_second_block_of_one_request_is_reported(participant, caplog):
     async def plan(participant, handle, open_block):
         for context in contextlib.nullcontext, second:

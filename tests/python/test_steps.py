@@ -800,3 +800,22 @@ def test_a_step_on_a_drivers_connection_that_changes_no_row(request, assent_node
                         await resolve(step(amount))
 
     stack.run(server, test)
+
+
+@for_kinds(["fastapi-psycopg-postgresql"])
+def test_a_compensation_in_another_schema_or_without_a_write_is_logged(shop, client, caplog):
+    async def order():
+        await shop.call(shop.saga, amount)
+        paths.append(path)
+
+    shop.server.run("create schema if not exists other")
+    sqlalchemy.event.listen(shop.engine, "begin", lambda one: one.exec_driver_sql(f"set local search_path = {paths[-1]}"))
+    for amount, path, message, report in [(1, "public", "step saga begins in another", ""), (1, "public", "changed no row", ""),
+                                          (1, "other, public", "step saga begins in another", "logged"),
+                                          (0, "public", "changed no row", "logged")]:
+        paths = ["public"]
+        with stacks.expect_report(report, message, caplog):
+            with pytest.raises(KeyError), client.transaction() as tx:
+                shop.send(order)
+                raise KeyError
+            shop.check(tx, "ROLLED_BACK", 100)

@@ -1,11 +1,13 @@
 """Joins Django's transaction: the block is the outermost `atomic()` of one database."""
 
 import contextlib
+import weakref
 from collections.abc import Callable, Iterator
 from typing import Any
 
 from django.conf import settings
 from django.db import connections, transaction
+from django.db.backends.signals import connection_created
 
 from ._blocking import is_blocking
 from ._database import ENDED, NO_ROLLBACK, DiscardOnInterruption, wrap_connection
@@ -20,9 +22,13 @@ from ._django_hooks import (
 )
 from ._errors import Error, wrap_hook_errors
 from ._local import Local
-from ._scope import current, log, outside
+from ._scope import current, log, outside, warn_once
 
 HELD = "_assent_held"
+REBOUND = (
+    "a variable of an on_commit() hook has changed since its atomic() ended, and in a joined request the hook runs "
+    "only after the caller's commit: bind the value with functools.partial()"
+)
 
 
 class DjangoLocal(Local):
@@ -52,6 +58,10 @@ class DjangoLocal(Local):
     def share(self) -> None:
         super().share()
         self._usage.is_shared, self._usage.settings = True, self.settings
+
+    def list_listeners(self) -> list[object]:
+        receivers = (entry[1] for entry in connection_created.receivers)
+        return [receiver() if isinstance(receiver, weakref.ref) else receiver for receiver in receivers]
 
     async def check_idle(self) -> None:
         if self._is_in_test:
@@ -90,6 +100,8 @@ class DjangoLocal(Local):
 
     def take_hooks(self) -> Callable[[], None] | None:
         hooks, self.handle.run_on_commit = self.handle.run_on_commit, []
+        if any(self._usage.has_changed_closure(hook) for _, hook, _ in hooks):
+            warn_once(REBOUND)
 
         def run_hooks() -> None:
             for _, hook, is_robust in hooks:

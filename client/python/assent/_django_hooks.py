@@ -5,6 +5,7 @@
 
 import contextlib
 import functools
+import operator
 import weakref
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -36,6 +37,12 @@ CHECK_CONSTRAINTS = (
 )
 
 
+def read_closure(hook: object) -> list[object]:
+    with contextlib.suppress(ValueError):  # a variable has no value
+        return [cell.cell_contents for cell in getattr(hook, "__closure__", None) or ()]
+    return []
+
+
 class Usage:
     """What the application has done with the connection of a block."""
 
@@ -48,6 +55,18 @@ class Usage:
     has_begun = False  # a transaction of the application within it
     constraint_checks = 0
     _has_undone_error = False
+
+    def __init__(self) -> None:
+        self._closures: dict[int, tuple[object, list[object]]] = {}  # by the id of a hook, which this keeps alive
+
+    def note_hooks(self, wrapper: Any) -> None:
+        """Without the joined request, the new ones would run now."""
+        for _, hook, _ in wrapper.run_on_commit:
+            if id(hook) not in self._closures:
+                self._closures[id(hook)] = hook, read_closure(hook)
+
+    def has_changed_closure(self, hook: object) -> bool:
+        return id(hook) in self._closures and any(map(operator.is_not, self._closures[id(hook)][1], read_closure(hook)))
 
     def is_autocommit_expected(self, wrapper: Any) -> bool:
         """The application then expects an error to undo only its statement or its atomic()."""
@@ -330,8 +349,16 @@ def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *detai
     finally:
         if rolls_back:
             check()
+        if usage is not None and usage.is_shared and wrapper.atomic_blocks[-1:] == [usage.atomic]:
+            usage.note_hooks(wrapper)
         if local_settings is not None and not wrapper.needs_rollback:
             run(local_settings.restore())
+
+
+def add_hook(original: Callable[..., None], wrapper: Any, *args: Any, **options: Any) -> None:
+    original(wrapper, *args, **options)
+    if (usage := blocks.get(wrapper)) and usage.is_shared and wrapper.atomic_blocks[-1] is usage.atomic:
+        usage.note_hooks(wrapper)
 
 
 def commit(original: Callable[[Any], None], wrapper: Any) -> None:
@@ -384,6 +411,7 @@ replace_method(BaseDatabaseWrapper, "_prepare_cursor", prepare_cursor)
 replace_method(ConnectionRouter, "db_for_write", route_write)
 replace_method(transaction.Atomic, "__enter__", enter_atomic)
 replace_method(transaction.Atomic, "__exit__", exit_atomic)
+replace_method(BaseDatabaseWrapper, "on_commit", add_hook)
 replace_method(BaseDatabaseWrapper, "commit", commit)
 replace_method(BaseDatabaseWrapper, "rollback", roll_back)
 replace_method(BaseDatabaseWrapper, "_close", close)

@@ -14,7 +14,7 @@ from ._errors import Error, Refused
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
 from ._local import Local, is_connector, open_local
 from ._rows import FIRST_STATES, Rows
-from ._savepoints import Markers, check_losses
+from ._savepoints import Markers, NoWrite, check_losses, explain_no_write
 from ._scope import Block, check_inner_block, current, get_transaction, log, warn_once
 from ._unseen_writes import Tables
 
@@ -105,6 +105,17 @@ async def finish_rows(local: Local, rows: Rows) -> bool:
         raise Error("CONFLICT", ENDED) from error
 
 
+def report_no_write(block: Block, cause: NoWrite) -> None:
+    if cause == "undone":
+        block.suspect(
+            "a guarded block has ended after all its writes were rolled back, and counts as done: raise the error"
+        )
+    elif cause == "failed":
+        warn_once(
+            "a guarded block has caught a database error and written nothing, but counts as done: raise the error"
+        )
+
+
 class GuardedBlock:
     """One local transaction with the rows of a call and the application's work.
 
@@ -116,7 +127,6 @@ class GuardedBlock:
 
     keeps_empty_work = False  # a cancel whose try has not committed may write
     register: Callable[[], Awaitable[Call]] | None = None  # replaces the call, once the transaction has begun
-    check_work: Callable[[Block, bool], None] | None = None  # gets the result of `Local.may_have_written()`
     is_committed = False
 
     def __init__(
@@ -128,6 +138,7 @@ class GuardedBlock:
         flags_outside_writes: bool = True,
         before_commit: Callable[[], Awaitable[object]] | None = None,
     ) -> None:
+        self.report_no_write: Callable[[Block, NoWrite], None] = report_no_write
         self._before_commit = before_commit
         self._flags_outside_writes = flags_outside_writes
         self._local = local
@@ -206,9 +217,9 @@ class GuardedBlock:
             may_have_written = local.may_have_written()
             await self._finish(verdict)
             if verdict == "RUN":
+                if not may_have_written and (cause := explain_no_write(scope, local.owner)):
+                    self.report_no_write(scope, cause)
                 check_losses(scope)
-                if self.check_work is not None:
-                    self.check_work(scope, may_have_written)
             if self._before_commit is not None and verdict == "RUN":
                 await self._before_commit()
             if handler is not None and verdict == "RUN":

@@ -110,6 +110,7 @@ class JoinedRequest:
                 for _, resource, local in tx._members if self._request.method not in SAFE_METHODS else ():
                     await tx._tables.inspect(resource, local.database)
                 tx._tables.policy = self._unseen_writes
+                tx._tables.check_listeners(one for member in tx._members for one in member.local.list_listeners())
                 tx._tables.add_unseen(self._request.headers.get(TABLES_HEADER))
                 self._stack = stack.pop_all()
         except Exception as error:

@@ -20,6 +20,7 @@ from ._handler import current_handler
 from ._late_tasks import watch_connection
 from ._local_settings import LocalSettings
 from ._savepoints import Effect, Markers, follow_savepoints, parse_savepoints
+from ._sql_text import calls_routine
 from ._unseen_writes import TableUsage
 
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
@@ -34,8 +35,8 @@ def find_markers(driver: object) -> Markers | None:
 
 def follow_statement(connection: object, driver: object, label: Callable[[], str], sql: object) -> None:
     """A framework's `connection` has run `sql` in a block."""
-    if (local := enlisted.get(id(driver))) is not None and local.usage is not None:
-        local.usage.overwrite = None
+    if calls_routine(sql) and (local := enlisted.get(id(driver))) is not None:
+        local.has_called_routine = True
     if commands := parse_savepoints(sql):
         if (markers := find_markers(driver)) is None:
             follow_savepoints(connection, label(), commands)
@@ -63,6 +64,7 @@ class Local:
         self.markers: Markers | None = None
         self.usage: TableUsage | None = None
         self.settings: LocalSettings | None = None  # of a joined request
+        self.has_called_routine = False
         self._earlier_changes: int | None = None
         self.parent: Call | None = None  # a global transaction that may undo this one after its commit
         self.before_commit: dict[object, Callable[[], Awaitable[None]]] = {}  # they follow all other statements
@@ -97,9 +99,15 @@ class Local:
 
     def share(self) -> None:
         """The branch serves a joined request, whose own transactions are only savepoints."""
-        if self.database.HAS_SETTINGS and self.markers is not None:
+        assert self.markers is not None and self.usage is not None
+        self.markers.preceding.append(functools.partial(self.usage.check_contention, self.database))
+        if self.database.HAS_SETTINGS:
             self.settings = LocalSettings(self.database)
-            self.markers.precede = self.settings.remember
+            self.markers.preceding.append(self.settings.remember)
+
+    def list_listeners(self) -> list[object]:
+        """Those that have run when the framework opened the connection or began its transaction."""
+        return []
 
     def list_handles(self) -> list[object]:
         """The objects that the block's tasks must no longer use once it has failed."""
@@ -136,14 +144,13 @@ class Local:
 
         if self.usage is not None and not self.has_framework:
             self.usage.on_write = record_write
+            self.usage.on_routine = functools.partial(setattr, self, "has_called_routine", True)
         self._earlier_changes = database.count_changes()
 
     def may_have_written(self) -> bool:
         """In a way that is not among the effects.  Call it before the guard's own writes."""
-        if self.usage is None or self.markers is None:
-            return not self.has_framework
-        if self.has_framework or self.markers.sees_statements:
-            return self.usage.has_unnamed_write
+        if self.has_framework or (self.markers is not None and self.markers.sees_statements):
+            return self.has_called_routine
         return self._earlier_changes is None or self.database.count_changes() != self._earlier_changes
 
     def check_flushed(self) -> None:

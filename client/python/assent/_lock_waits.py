@@ -13,7 +13,6 @@ import base64
 import contextlib
 import functools
 import threading
-import time
 from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
@@ -23,9 +22,7 @@ from ._foreign import query, read_error_code
 from ._local import Local
 from ._scope import Scope, log, outside
 from ._transport import Transport, quote
-from ._unseen_writes import Tables
 
-TICK_SECONDS = 0.025
 FIRST_PAUSE_SECONDS = 0.2
 PAUSE_SECONDS_MAX = 2.0
 # Without the privilege to see lock waits, a statement counts as blocked after this time.
@@ -38,12 +35,7 @@ BLOCKED_LOOP = (
     "deadlock: a synchronous session waits for a lock at {} in an async handler, and so stops the request that holds "
     "the lock; declare the handler with def, or use an AsyncSession"
 )
-OVERWRITE = (
-    "a joined request overwrites a row of {} at {} that it has read without a lock, while another transaction's change "
-    "was prepared.  A lock of the application ends before that commit: read the row with SELECT FOR UPDATE"
-)
 
-reported: set[str] = set()
 # The requests with synchronous engines whose responses an event loop has yet to send.
 unanswered: "dict[LockWatch, asyncio.AbstractEventLoop]" = {}
 # By thread of an event loop: the joined request whose synchronous statement it is running.
@@ -68,9 +60,6 @@ class PostgreSqlWaiter:
         }
         holders = query(connection, self.HOLDERS.format(self.session))
         return any(pid in sessions or any(name in gid for name in names) for pid, gid in holders)
-
-    def waits_for_prepared(self, connection: Any) -> bool:
-        return any(gid for _, gid in query(connection, self.HOLDERS.format(self.session)))
 
     def cancel(self, connection: Any) -> None:
         # Only the role that has logged in may do it.
@@ -98,7 +87,7 @@ class MySqlWaiter:
         self._holders: set[object] = set()
         self._suspects: set[str] = set()
 
-    def _list_holders(self, connection: Any, seconds: int) -> dict[object, int]:
+    def _list_holders(self, connection: Any) -> dict[object, int]:
         """By transaction, the session.  A prepared one has the session 0 once that has ended."""
         try:
             rows = query(connection, self.HOLDERS.format(self.session))
@@ -106,11 +95,11 @@ class MySqlWaiter:
             if read_error_code(error) not in self.UNAVAILABLE:
                 raise
             has_waits = int(query(connection, self.WAITS)[0][1]) > 0
-            rows = query(connection, self.SLOW.format(self.session, seconds)) if has_waits else []
+            rows = query(connection, self.SLOW.format(self.session, BLOCKED_SECONDS)) if has_waits else []
         return {row[0]: row[1] for row in rows}
 
     def is_blocked(self, connection: Any, relatives: set[str], sessions: set[int]) -> bool:
-        found = self._list_holders(connection, BLOCKED_SECONDS)
+        found = self._list_holders(connection)
         if sessions & set(found.values()) or (sessions and 0 in found):  # the second: the server does not say
             return True
         holders = {holder for holder, session in found.items() if session == 0}
@@ -124,11 +113,6 @@ class MySqlWaiter:
         self._holders, self._suspects = holders, prepared & self._suspects if is_same_wait else prepared
         return False
 
-    def waits_for_prepared(self, connection: Any) -> bool:
-        """Without the privilege to see the holder, any wait while a branch is prepared counts."""
-        holders = self._list_holders(connection, seconds=0)
-        return 0 in holders.values() and bool(query(connection, "xa recover"))
-
     def cancel(self, connection: Any) -> None:
         query(connection, f"kill query {self.session}")
 
@@ -141,7 +125,6 @@ class LockWatch:
         self._scope = scope
         self._branches: list[tuple[str, Local, PostgreSqlWaiter | MySqlWaiter]] = []
         self._gtrids: dict[str, set[str]] = {}  # by xid
-        self._examined: set[object] = set()
         self._has_ended = threading.Event()
         self._loop_thread = 0
 
@@ -203,43 +186,13 @@ class LockWatch:
             self._scope.fail(cause)
             waiter.cancel(connection)
 
-    async def _examine_overwrites(self) -> None:
-        """The request has read a row without a lock while another transaction's change of it was prepared."""
-        for resource, local, waiter in self._branches:
-            overwrite, tables = local.usage and local.usage.overwrite, self._scope.tables
-            if (
-                not overwrite
-                or tables is None
-                or tables.policy == "allow"
-                or time.monotonic() < overwrite[1] + TICK_SECONDS
-            ):
-                continue
-            message = OVERWRITE.format(overwrite[0], resource)
-            if overwrite not in self._examined and (message not in reported or tables.policy == "refuse"):
-                self._examined.add(overwrite)
-                await local.run_aside(functools.partial(self._report_overwrite, tables, message, waiter))
-
-    @staticmethod
-    def _report_overwrite(
-        tables: Tables, message: str, waiter: PostgreSqlWaiter | MySqlWaiter, connection: Any
-    ) -> None:
-        if waiter.waits_for_prepared(connection):
-            reported.add(message)
-            tables.report(message)
-
     async def _watch(self) -> None:
         pause = FIRST_PAUSE_SECONDS
-        next_poll = time.monotonic() + pause
-        while not (
-            self._has_ended.wait(TICK_SECONDS) if is_blocking.get() else await asyncio.sleep(TICK_SECONDS, False)
-        ):
+        while not (self._has_ended.wait(pause) if is_blocking.get() else await asyncio.sleep(pause, False)):
+            pause = min(1.5 * pause, PAUSE_SECONDS_MAX)
             try:
                 with outside():
-                    await self._examine_overwrites()
-                    if time.monotonic() >= next_poll:
-                        pause = min(1.5 * pause, PAUSE_SECONDS_MAX)
-                        next_poll = time.monotonic() + pause
-                        await self._poll()
+                    await self._poll()
             except Exception as error:  # the wait then ends at the deadline
                 log.debug("cannot examine the lock waits of %r: %s", self._xid, error)
 

@@ -84,6 +84,10 @@ class ServiceCall:
         if kind is not None and not last.awaited:
             self._tx._fail(f"{self._name} has failed with {kind.__name__}")
 
+    def replace(self, repetition: "ServiceCall") -> None:
+        self.repetition, self.has_response = repetition, True
+        self._tx._accept_vote(self)
+
     async def check(self, status: int, headers: Headers) -> OutcomeUnknown | None:
         """Return the error to raise in place of the response.  Only the first response counts."""
         if self.has_response:
@@ -155,7 +159,10 @@ class Services:
         header = message.headers.get(TRANSACTION_HEADER, "")
         for call in list_open_calls():
             if not call.has_response and header.startswith(f"xid={call.xid},"):
-                return call
+                if call.attempts[0].url == message.url or (signed := await self.begin_call(message)) is None:
+                    return call
+                call.replace(signed)  # the authentication has changed the URL
+                return signed
         return await self.begin_call(message) if header or find_repeated_call(message) else None
 
     async def begin_call(self, message: Message) -> ServiceCall | None:
@@ -190,8 +197,7 @@ class Services:
             return None
         call = ServiceCall(tx, message, repeated)
         if repeated is not None:
-            repeated.repetition = call
-            tx._accept_vote(repeated)
+            repeated.replace(call)
         with call:
             await tx._ensure_begun()
         invitation = Invitation(call.xid, tx.xid, tx._incarnation, tx._get_remaining_ms() or TIMEOUT_MS)

@@ -23,6 +23,7 @@ from ._scope import Block, Scope, current, warn_once
 from ._sql_text import strip_values
 
 Kind = Literal["step", "request"]
+NoWrite = Literal["undone", "failed", "none"]  # its writes were rolled back, a statement has failed, or neither
 
 # No statement without one of these words can set, release or roll back to a savepoint of its transaction.
 SAVEPOINT_WORDS = "savepoint", "release", "rollback", "call", "execute"
@@ -120,6 +121,14 @@ def follow_savepoints(connection: object, label: str, commands: list[tuple[str, 
         stack.append((name, Span(scope.effects[-1], f"a savepoint at {label}")))  # a rollback keeps the savepoint
 
 
+def explain_no_write(block: Block, connection: object) -> NoWrite | None:
+    """None if a write on the connection remains."""
+    effects = [effect for effect in block.effects[-1] if effect.connection is connection]
+    if writes := [effect for effect in effects if effect.kind == "write"]:
+        return "undone" if all(write.is_undone for write in writes) else None
+    return "failed" if any(effect.kind == "failed statement" for effect in effects) else "none"
+
+
 def check_losses(block: Block) -> None:
     """Call it before the commit, and after `Markers.check()`."""
     for effect in block.effects[-1]:
@@ -140,7 +149,7 @@ class Markers:
         """`owner` is the connection of the framework, or else of the driver."""
         self.statements = 0  # that the server counts as writes, although they store no work
         self.observe: Callable[[str], object] = len  # gets each statement of the application
-        self.precede: Callable[[str], Awaitable[None]] | None = None  # the same, and may run statements
+        self.preceding: list[Callable[[str], Awaitable[None]]] = []  # the same, and may run statements
         self._database, self._owner, self._name, self._table, self._block = database, owner, name, table, block
         self._effects = block.effects[-1]
         self._position = 0  # the marker that the server should have
@@ -177,8 +186,8 @@ class Markers:
     async def _precede(self, sql: str, is_executed: bool) -> None:
         if not self._is_open or not self._database.is_working():
             return
-        if self.precede is not None:
-            await self.precede(sql)
+        for precede in self.preceding:
+            await precede(sql)
         commands, scope = parse_savepoints(sql), find_scope()
         stacks = tuple(scope.savepoints.items()) if scope is not None else ()
         others = [span for key, stack in stacks if key is not self._owner and key is not self for _, span in stack[-1:]]

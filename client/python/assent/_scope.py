@@ -236,8 +236,8 @@ class Block(Scope):
         if self.is_joined:
             raise self.fail(
                 f"a write to {name} would commit outside the caller's transaction, which includes only steps, the "
-                "aliases in ASSENT_DATABASES, and one Session or Connection at a time on the very objects in the "
-                f"middleware's `engines`: make it in a step or on one of those, {REMEDY}"
+                "aliases in ASSENT_DATABASES, and one Session or Connection (not a raw one) at a time on the very "
+                f"objects in the middleware's `engines`: make it in a step or on one of those, {REMEDY}"
             )
         if self.is_strict:
             raise self.fail(f"a write to {name} would commit outside the block: join that database, {REMEDY}")
@@ -329,10 +329,14 @@ class Surroundings(Scope):
         "a write to {} before or after a joined request, as in an outer middleware or request_finished, is not part "
         f"of its transaction: make it within JoinMiddleware, {REMEDY}"
     )
+    OF_HOOK = (
+        "an on_commit() hook of a joined request writes to {} after the caller's commit, in another thread and on "
+        f"another connection, so neither it nor the view sees the other's state: write in the view, {REMEDY}"
+    )
 
-    def __init__(self, is_strict: bool = False) -> None:
+    def __init__(self, is_strict: bool = False, message: str = MESSAGE) -> None:
         super().__init__()
-        self.is_strict = is_strict
+        self.is_strict, self._message = is_strict, message
 
     def is_watching(self) -> bool:
         return self.is_open
@@ -340,10 +344,10 @@ class Surroundings(Scope):
     def check_write(self, name: str) -> None:
         if self.is_strict:
             self.record_write(name)  # the server may not log an exception that follows the response
-            raise self.fail(self.MESSAGE.format(name))
+            raise self.fail(self._message.format(name))
 
     def record_write(self, name: str) -> None:
-        warn_once(self.MESSAGE.format(name))
+        warn_once(self._message.format(name))
 
 
 class Background(Scope):

@@ -1,4 +1,4 @@
-"""Removes the values and comments from SQL, so that nothing takes them for names or keywords."""
+"""Reads SQL without taking its values and comments for names or keywords."""
 
 import re
 
@@ -8,8 +8,15 @@ VALUE = re.compile(
     re.DOTALL,
 )
 EMPTY_ROWS = re.compile(r"[\s,().-]{32,}")
+ROUTINE_CALL = re.compile(
+    r"\s*(?:(?:call|do)\b|select\s+(?:\*\s+from\s+)?(?!count\b|sum\b|max\b|pg_catalog\b)[\w.]+\s*\()", re.IGNORECASE
+)
 
 
 def strip_values(sql: str) -> str:
     """The statements of a program are then few and short."""
     return EMPTY_ROWS.sub(" ", VALUE.sub(lambda found: found[1] or " ", sql))
+
+
+def calls_routine(sql: object) -> bool:
+    return isinstance(sql, str) and ROUTINE_CALL.match(sql) is not None

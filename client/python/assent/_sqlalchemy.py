@@ -99,6 +99,10 @@ class ConnectionLocal(Local):
         level = self._connection.get_execution_options().get("isolation_level")
         return super().has_snapshot() and (level or self._connection.default_isolation_level) == "REPEATABLE READ"
 
+    def list_listeners(self) -> list[object]:
+        engine = self._connection.engine
+        return [*engine.dispatch.begin, *engine.dispatch.engine_connect, *engine.pool.dispatch.checkout]
+
     def _listen(self, target: object, name: str, listener: Callable[..., object]) -> None:
         event.listen(target, name, listener)
         self._listeners.callback(event.remove, target, name, listener)

@@ -8,7 +8,7 @@ from typing import Any
 
 from . import _values
 from ._blocking import is_blocking, resolve, shield
-from ._database import list_classes
+from ._database import Database, list_classes
 from ._foreign import read_error_code
 from ._local import open_owned
 from ._scope import background
@@ -96,6 +96,12 @@ def name_database(database: object, handle: Any) -> str | None:
         schemas = engine.get_execution_options().get("schema_translate_map") or {}
         return " ".join([name, *sorted(map(str, schemas.values()))])
     return None
+
+
+async def read_schema(database: Database) -> str:
+    """Of PostgreSQL.  The value makes asyncpg return the row."""
+    row = await database.execute("select pg_catalog.current_schema() || ?", "") if database.HAS_SETTINGS else None
+    return (row and row[0]) or ""
 
 
 @contextlib.asynccontextmanager

@@ -26,7 +26,7 @@ from ._guard import REFUSALS, GuardedBlock, run_transaction
 from ._local import Local, is_connector, open_local
 from ._propagation import Key, read_keys
 from ._rows import Rows, create_identity, lock_confirms, read_identity
-from ._savepoints import check_losses, record_call
+from ._savepoints import NoWrite, check_losses, record_call
 from ._scope import Block, Spawned, StepScope, check_inner_block, current, enter_scope, get_transaction, log, warn_once
 from ._step_databases import (
     DjangoAlias,
@@ -34,6 +34,7 @@ from ._step_databases import (
     is_missing_table,
     name_database,
     open_handle,
+    read_schema,
     restore_timezone,
     store_timezone,
 )
@@ -45,6 +46,10 @@ T = TypeVar("T")
 PATH = re.compile(r"/assent/steps/([^/]*)$")
 DONE = b'{"step":"done"}'
 LATE = "after the deadline; a step cannot change a row that its transaction has locked in a branch or an enclosing step"
+OTHER_SCHEMA = (
+    "a callback of the step {} begins in another schema than the step did, and may change another tenant's rows: list "
+    "the variable that chooses the schema as context"
+)
 BODY_BYTES_MAX = 8 << 20
 UNREGISTERED = Call(xid="", branch="", op="try")
 
@@ -327,7 +332,7 @@ class Steps:
         for may_create in True, False:
             work = await open_work(declaration, handle, deadline)
             block = GuardedBlock(work.local, self._table, make_plain(call), before_commit=before_commit)
-            block.check_work = functools.partial(check_work, declaration, work)
+            block.report_no_write = functools.partial(report_no_write, declaration, work)
             block.keeps_empty_work = declaration.always_compensates
             block.register = register and functools.partial(register, work.local)
             try:
@@ -371,6 +376,8 @@ class Steps:
             if (identity := await read_identity(local.database, self._table)) is None:
                 raise MissingIdentity
             execution._payload["identity"] = identity
+            if schema := await read_schema(local.database):
+                execution._payload["schema"] = schema
             step_scope.step = await tx._register_step(execution)
             return make_plain(step_scope.step)
 
@@ -469,6 +476,8 @@ class Steps:
                     raise Error("BUSY", "the step has committed, but this call does not have its result yet")
                 if work.verdict == "RUN" and call.op == "confirm":
                     await lock_confirms(work.local.database, self._table, call.xid)
+                if "schema" in payload and payload["schema"] != await read_schema(work.local.database):
+                    warn_once(OTHER_SCHEMA.format(declaration.name))
                 if declaration.runs_callback(work.verdict):
                     await invoke(declaration, call.op, work, stored)
                     work.function = declaration.callbacks[call.op]
@@ -531,23 +540,23 @@ async def open_work(declaration: Declaration, handle: object, deadline: float | 
     return Work(local, "RUN", () if isinstance(declaration.database, DjangoAlias) else (given,))
 
 
-def check_work(declaration: Declaration, work: Work, scope: Block, may_have_written: bool) -> None:
+def report_no_write(declaration: Declaration, work: Work, block: Block, cause: NoWrite) -> None:
     """A function that has returned without leaving a write may have declined, or swallowed its error."""
-    local, function, is_step = work.local, work.function, work.function is declaration.function
-    if function is None or (is_step and (declaration.keeps_result or declaration.always_compensates)):
-        return  # its callbacks can tell
-    writes = [one for one in scope.effects[-1] if one.kind == "write" and one.connection is local.owner]
-    if any(not write.is_undone for write in writes) or may_have_written:
+    function, is_step = work.function, work.function is declaration.function
+    is_expected = declaration.keeps_result or declaration.always_compensates  # the callbacks can tell
+    if function is None or (is_step and is_expected):
         return
-    if writes:
+    if cause == "undone":
         raise Error("INVALID", f"{function.name} has returned after all its writes were rolled back: raise the error")
     if is_step:
         warn_once(
             f"the step {declaration.name} has returned without a write, and will still be compensated: to decline, "
             "raise an exception; otherwise give its callback the parameter `result`, or set always_compensate"
         )
-    elif any(one.kind == "failed statement" and one.connection is local.owner for one in scope.effects[-1]):
-        warn_once(f"{function.name} has caught a database error and written nothing, but counts as done: raise it")
+    elif cause == "failed" or (block.step is not None and block.step.op == "cancel" and not is_expected):
+        warn_once(
+            f"{function.name} has changed no row, but counts as done: raise its errors, and list its tenant as context"
+        )
 
 
 def bind_arguments(declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]) -> dict[str, Any]:

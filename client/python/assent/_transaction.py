@@ -32,7 +32,7 @@ from ._savepoints import Markers, check_losses, record_call
 from ._scope import (
     SERVICES,
     Block,
-    Scope,
+    Surroundings,
     background,
     check_enclosing_transactions,
     check_inner_block,
@@ -473,7 +473,7 @@ class BaseTransaction:
 
     def _run_late_hooks(self) -> None:
         """In a thread of its own, after the vote.  Once the status is COMMITTED, other connections see the rows."""
-        current.set(Scope())
+        current.set(Surroundings(message=Surroundings.OF_HOOK))
         current_handler.set(None)
         is_blocking.set(False)
         state, limit = self.state, (self._deadline or time.monotonic()) + HOOK_WAIT_SECONDS

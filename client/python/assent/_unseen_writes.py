@@ -6,16 +6,16 @@ whole database counts as one table.
 """
 
 import collections
+import contextlib
 import re
-import time
 import zlib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Literal, get_args
 
 from ._database import Database
 from ._savepoints import find_scope
 from ._scope import Block, warn_once
-from ._sql_text import strip_values
+from ._sql_text import calls_routine, strip_values
 
 if TYPE_CHECKING:
     from ._local import Local
@@ -26,7 +26,7 @@ TABLES_HEADER = "Assent-Written-Tables"
 TABLES_MAX = 200
 ANY = "*"
 NAME = r"""(?:[`"]?[\w$]+[`"]?\.)*[`"]?([\w$]+)"""
-INSERT = re.compile(rf"\binsert\s+(?:ignore\s+)?into\s+{NAME}")
+INSERT = re.compile(rf"\binsert\s+(?:ignore\s+)?into\s+{NAME}|\breturning\b[^;()]*$")
 WRITE = re.compile(
     rf"\b(?:(?:insert|replace|merge)\s+(?:ignore\s+)?into|(?<!for )(?<!key )(?<!do )update|delete\s+from|copy)\s+{NAME}"
 )
@@ -34,7 +34,6 @@ DATA_STATEMENT = re.compile(r"\b(?:select|insert|replace|merge|update|delete|cal
 WORD = re.compile(r"[\w$]+")
 LOCKING_READ = re.compile(r"\bfor\s+(?:no\s+key\s+)?(?:update|share)\b|\block\s+in\s+share\b")
 INCREMENT = re.compile(r"""\b(\w+)[`"]?\s*=\s*\(*(?:[`"\w]+\.)?[`"]?\1\b""")
-ROUTINE_CALL = re.compile(r"^(?:call|do)\b|^select\s+(?:\*\s+from\s+)?(?!count\b|sum\b|max\b)[\w.]+\s*\(")
 UNLOCK = re.compile(r"\b(?:pg_advisory_unlock\w*|release_lock|release_all_locks)\s*\(")
 PREFIX_CHARACTERS = 4000  # only values follow
 INDIRECT_OBJECTS = """
@@ -45,7 +44,20 @@ INDIRECT_OBJECTS = """
             where delete_rule in ('CASCADE', 'SET NULL')) as objects
     where s = {} and left(n, 6) <> ? limit 1
 """
+PREPARED_WRITES = """
+    select 1 from pg_catalog.pg_locks join pg_catalog.pg_class c on c.oid = relation
+    where pid is null and mode = 'RowExclusiveLock' and lower(relname) = ?
+        and database = (select oid from pg_catalog.pg_database where datname = current_database()) limit 1
+"""
 READS_MAX = 100
+LIBRARIES = (
+    "assent",
+    "sqlalchemy",
+    "django",
+    "opentelemetry",
+    "ddtrace",
+    "sentry_sdk",
+)  # their listeners choose no tenant
 UNSEEN = (
     "a statement uses {}, which another request or branch of the same transaction has changed, and does not see that "
     "change: do both in one request, or both in steps"
@@ -58,6 +70,14 @@ UNLOCKED = (
     "a joined request releases an advisory lock, but its work commits only with the caller: use a lock that ends with "
     "the transaction, such as pg_advisory_xact_lock() or SELECT FOR UPDATE"
 )
+OVERWRITE = (
+    "a joined request overwrites a row of {} at {}, which it has read without a lock while another transaction was "
+    "prepared.  A lock of the application ends before that commit: read the row with SELECT FOR UPDATE"
+)
+EARLY_LISTENER = (
+    "the listener {} has run when the request joined, before its handler and any inner middleware, so it has not seen "
+    "a tenant that these choose: choose it in a middleware around JoinMiddleware, or within the session or atomic()"
+)
 SNAPSHOT = (
     "the local transactions of a joined request share one snapshot at REPEATABLE READ, so a later one does not see "
     "what others have committed meanwhile: set the isolation level of the engine or alias to READ COMMITTED"
@@ -68,6 +88,9 @@ DECLARATION = (
 
 # By resource: whether it has views, routines, triggers or cascades.
 is_indirect: dict[str, bool] = {}
+# With their resources, the tables whose rows joined requests have read without a lock and then overwritten.
+overwritten_tables: set[tuple[str, str]] = set()
+reported_tables: set[tuple[str, str]] = set()
 
 
 def check_policy(policy: object) -> Policy:
@@ -123,6 +146,12 @@ class Tables:
         for usage in self._usages:
             usage.note_commit({table for name, table in step._written if name == usage.names[-1]})
 
+    def check_listeners(self, listeners: Iterable[object]) -> None:
+        """They run when a connection is opened or begins."""
+        for listener in listeners:
+            if listener is not None and str(getattr(listener, "__module__", "")).partition(".")[0] not in LIBRARIES:
+                self.report(EARLY_LISTENER.format(getattr(listener, "__qualname__", type(listener).__name__)))
+
     def report(self, message: str) -> None:
         if self.policy == "refuse":
             self._block.suspect(message + DECLARATION, is_certain=True)
@@ -137,10 +166,8 @@ class TableUsage:
         """Of the database's names, the first is the most exact.  A snapshot hides the commits after the first read."""
         self.names = names
         self.on_write: Callable[[], object] = int
-        self.has_unnamed_write = False  # it has called a routine
-        self.overwrite: tuple[str, float] | None = (
-            None  # the table that the running statement overwrites, and since when
-        )
+        self.on_routine: Callable[[], object] = int
+        self._is_contended: dict[str, bool] = {}  # by table: whether another change was prepared at its first read
         self._tables, self._has_snapshot = tables, has_snapshot
         self._reads: collections.deque[str] = collections.deque(maxlen=READS_MAX)  # without a lock
         self._stale: dict[str, bool] = {}  # the tables that a step has changed, with whether they were read before
@@ -151,6 +178,26 @@ class TableUsage:
     def note_commit(self, written: set[str]) -> None:
         for table in written if self._reads else ():
             self._stale[table] = self._has_read(table)
+
+    async def check_contention(self, database: Database, sql: str) -> None:
+        """In a joined request, before a statement.  Only the tables that earlier requests have overwritten matter."""
+        if self._tables.policy == "allow" or sql.lstrip()[:6].lower() != "select":
+            return
+        text = sql.lower()
+        for resource, table in overwritten_tables - (reported_tables if self._tables.policy == "warn" else set()):
+            if (
+                resource != self.names[0]
+                or table in self._is_contended
+                or table not in text
+                or LOCKING_READ.search(text)
+            ):
+                continue
+            self._is_contended[table] = False
+            if database.HAS_SETTINGS:
+                self._is_contended[table] = await database.execute(PREPARED_WRITES, table) is not None
+            else:  # the server does not name the tables, and MySQL demands a privilege
+                with contextlib.suppress(database.connection.DatabaseError):
+                    self._is_contended[table] = await database.execute("xa recover") is not None
 
     def observe(self, sql: str) -> None:
         """The application is about to run `sql`."""
@@ -165,7 +212,8 @@ class TableUsage:
             return
         if written:
             self.on_write()
-        self.has_unnamed_write |= not written and ROUTINE_CALL.search(text) is not None
+        if not written and calls_routine(text):
+            self.on_routine()
         if resource in tables._indirect or text.startswith("call "):
             written.add(ANY)
         tables._written.update((name, table) for name in self.names for table in written)
@@ -175,7 +223,11 @@ class TableUsage:
             self._reads.append(text)
         target = WRITE.match(text) if text.startswith("update") and not INCREMENT.search(text) else None
         overwritten = target[1] if target is not None and self._reads and self._has_read(target[1]) else None
-        self.overwrite = (overwritten, time.monotonic()) if overwritten else None
+        if overwritten and tables._block.is_joined and tables._block.step is None:
+            overwritten_tables.add((resource, overwritten))
+            if self._is_contended.get(overwritten):
+                reported_tables.add((resource, overwritten))
+                tables.report(OVERWRITE.format(overwritten, resource))
         if tables._unseen or self._stale:
             self._check(INSERT.sub(" ", text), overwritten)
         if tables._block.is_joined and tables._block.step is None and "lock" in text and UNLOCK.search(text):

@@ -19,6 +19,7 @@ from django.views.decorators.csrf import csrf_exempt
 from . import Client, Refused, Request, Transaction
 from ._blocking import run
 from ._call import read_asgi_target, read_wsgi_target
+from ._django_caches import watch_caches
 from ._django_hooks import replace_method
 from ._handler import FinalResponse, Handler, wrap_view
 from ._joined import JoinedRequest, Stack, record_exception
@@ -214,6 +215,7 @@ class JoinMiddleware:
         if not isinstance(aliases, dict) or not all(alias in connections for alias in aliases.values()):
             raise ImproperlyConfigured('ASSENT_DATABASES must map resources to aliases, as in {"bank": "default"}')
         self._aliases = aliases
+        watch_caches()
         self._is_strict = bool(getattr(settings, "ASSENT_STRICT", False))
         try:
             self._unseen_writes = check_policy(getattr(settings, "ASSENT_UNSEEN_WRITES", "warn"))

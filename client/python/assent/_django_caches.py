@@ -1,0 +1,51 @@
+"""Warns of a write to Django's cache that would outlast the rollback of its joined request or step."""
+
+import contextlib
+import functools
+import sys
+import traceback
+from collections.abc import Callable
+from typing import Any
+
+from django.conf import settings
+from django.utils.module_loading import import_string
+
+from ._django_hooks import replace_method
+from ._scope import REMEDY, Block, current, warn_once
+
+METHODS = {"add", "set", "set_many", "incr", "decr"}
+# What these store does not stand for the request's work.
+INCIDENTAL_MODULES = ("django.contrib.sessions.", "django.middleware.cache", "rest_framework.throttling")
+KEPT = (
+    "a joined request or step that changes data also writes to the cache, which keeps that value after a rollback, so "
+    f"a repetition may take the work for done: use the database or, in a joined request, on_commit(), {REMEDY}"
+)
+
+
+def check_at_end(block: Block) -> None:
+    if any(effect.kind in ("write", "step", "request") for effect in block.effects[-1]):
+        warn_once(KEPT)
+
+
+def write(original: Callable[..., Any], *args: Any, **options: Any) -> Any:
+    block = current.get()
+    if isinstance(block, Block) and (block.is_joined if block.step is None else block.step.op == "try"):
+        modules = (str(frame.f_globals.get("__name__")) for frame, _ in traceback.walk_stack(sys._getframe()))
+        # A middleware's frame also surrounds the view, so only the nearest callers count.
+        if not any(module.startswith(INCIDENTAL_MODULES) for module, _ in zip(modules, range(6), strict=False)):
+            block.final_checks[KEPT] = functools.partial(check_at_end, block)
+    return original(*args, **options)
+
+
+@functools.cache
+def watch_class(kind: type) -> None:
+    for name in METHODS & vars(kind).keys():
+        replace_method(kind, name, write)
+
+
+def watch_caches() -> None:
+    for cache in settings.CACHES.values():
+        if not cache["BACKEND"].endswith((".DatabaseCache", ".DummyCache")):
+            with contextlib.suppress(ImportError):  # Django reports it at the first use
+                for kind in import_string(cache["BACKEND"]).__mro__:
+                    watch_class(kind)
