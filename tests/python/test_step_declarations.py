@@ -303,3 +303,25 @@ def test_an_old_cluster_refuses_a_step_before_it_runs(proxy, sqlite):
     step = assent.Steps(sqlite.connect, url="http://stock", key=KEY).saga_step(compensate=undo, name="a")(lambda _: 1 / 0)
     with assent.Client(proxy.url) as client, pytest.raises(assent.Error, match="feature level 16"), client.transaction():
         step()
+
+
+@pytest.mark.parametrize("factor, table, message, report", [
+    (1, "account", "decorator changes", ""), (100, "account", "decorator changes the argument amount", "logged"),
+    (1, "account", "did not write", ""), (1, "refusal", "updates account, which the step did not write", "logged")])
+def test_a_compensation_that_may_not_match_its_step_is_logged(sqlite, caplog, factor, table, message, report):
+    def credit(session, amount: int):
+        session.execute(sqlalchemy.text(f"update {table} set balance = balance + {amount}"))
+
+    @functools.wraps(credit)
+    def convert(session, amount):
+        credit(session, amount * factor)
+
+    def debit(session, amount: int):
+        session.execute(sqlalchemy.text(f"update account set balance = balance - {amount}"))
+
+    for sql in "insert into account values ('a', 1000)", "create table refusal as select 0 as balance":
+        sqlite.run(sql)
+    engine = sqlalchemy.create_engine(sqlite.url, poolclass=sqlalchemy.NullPool)
+    step = assent.Steps(engine).saga_step(compensate=debit)(convert)
+    with stacks.expect_report(report, message, caplog), contextlib.suppress(AssertionError):
+        assent.testing.check_steps(lambda: step(1), lambda: sqlite.run("select * from account"))

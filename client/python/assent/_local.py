@@ -21,7 +21,7 @@ from ._late_tasks import watch_connection
 from ._local_settings import LocalSettings
 from ._savepoints import Effect, Markers, follow_savepoints, parse_savepoints
 from ._sql_text import calls_routine
-from ._unseen_writes import TableUsage
+from ._unseen_writes import WRITE, TableUsage
 
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
 
@@ -35,8 +35,14 @@ def find_markers(driver: object) -> Markers | None:
 
 def follow_statement(connection: object, driver: object, label: Callable[[], str], sql: object) -> None:
     """A framework's `connection` has run `sql` in a block."""
-    if calls_routine(sql) and (local := enlisted.get(id(driver))) is not None:
-        local.has_called_routine = True
+    if (local := enlisted.get(id(driver))) is not None:
+        local.has_called_routine |= calls_routine(sql)
+        if (
+            local.written_tables is not None
+            and isinstance(sql, str)
+            and (found := WRITE.match(sql.lstrip()[:200].lower()))
+        ):
+            local.written_tables[found[1]] = local.written_tables.get(found[1]) or found[0].startswith("update")
     if commands := parse_savepoints(sql):
         if (markers := find_markers(driver)) is None:
             follow_savepoints(connection, label(), commands)
@@ -65,6 +71,7 @@ class Local:
         self.usage: TableUsage | None = None
         self.settings: LocalSettings | None = None  # of a joined request
         self.has_called_routine = False
+        self.written_tables: dict[str, bool] | None = None  # of a step or callback, with whether it has updated them
         self._earlier_changes: int | None = None
         self.parent: Call | None = None  # a global transaction that may undo this one after its commit
         self.before_commit: dict[object, Callable[[], Awaitable[None]]] = {}  # they follow all other statements

@@ -28,6 +28,7 @@ from ._propagation import Key, read_keys
 from ._rows import Rows, create_identity, lock_confirms, read_identity
 from ._savepoints import NoWrite, check_losses, record_call
 from ._scope import Block, Spawned, StepScope, check_inner_block, current, enter_scope, get_transaction, log, warn_once
+from ._step_audit import compare_tables, record_tables, watch_arguments
 from ._step_databases import (
     DjangoAlias,
     check_database,
@@ -333,6 +334,7 @@ class Steps:
             work = await open_work(declaration, handle, deadline)
             block = GuardedBlock(work.local, self._table, make_plain(call), before_commit=before_commit)
             block.report_no_write = functools.partial(report_no_write, declaration, work)
+            work.local.written_tables = {}
             block.keeps_empty_work = declaration.always_compensates
             block.register = register and functools.partial(register, work.local)
             try:
@@ -401,11 +403,13 @@ class Steps:
                     ) as work:
                         if work.verdict == "RUN":
                             work.local.parent = step_scope.step
-                            yield work
+                            with watch_arguments(declaration, execution._arguments):
+                                yield work
                             execution.check_outcome(work.result)
                             work.function = declaration.function
             if work.verdict != "RUN":
                 raise Error("TXN_DECIDED", f"the step {declaration.name} was cancelled before it could run")
+            record_tables((step_scope.step or UNREGISTERED).branch, work.local)
         except BaseException as error:
             failure = f"the step {declaration.name} has failed with {describe_failure(error)}"
             if tx._get_remaining_ms() == 1 and isinstance(error, Exception):
@@ -481,6 +485,8 @@ class Steps:
                 if declaration.runs_callback(work.verdict):
                     await invoke(declaration, call.op, work, stored)
                     work.function = declaration.callbacks[call.op]
+        if work.verdict == "RUN" and call.op == "cancel":
+            compare_tables(declaration, call.branch, work.local)
         if work.verdict in REFUSALS:
             raise Refused(f"{work.verdict}: {REFUSALS[work.verdict]}")
 
