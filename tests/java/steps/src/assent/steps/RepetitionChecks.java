@@ -65,6 +65,7 @@ record RepetitionChecks(Service caller, Service service, boolean usesSteps) {
                 check("303 after work", null, work -> send(PLAIN, "POST", redirect(303, work, nothing))),
                 check("303, followed", usesSteps ? null : "must not follow",
                         work -> send(FOLLOWING, "POST", redirect(303, work, nothing))),
+                check("304", null, work -> send(PLAIN, "GET", redirect(304, work, nothing))),
                 check("401, answered", null, work -> send(FOLLOWING, "POST", challenge(nothing, work))),
                 check("401, repeated", null, work -> {
                     URI uri = challenge(nothing, work);
@@ -120,7 +121,7 @@ record RepetitionChecks(Service caller, Service service, boolean usesSteps) {
         return "/shop/run/" + store(work) + "?note=a%20b";
     }
 
-    private URI redirect(int status, Code before, Code after) {
+    URI redirect(int status, Code before, Code after) {
         return URI.create(service.url + "/run/" + store(() -> {
             before.run();
             respond(status, locate(after));

@@ -11,6 +11,8 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import assent.client.Guard;
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
 import java.sql.Connection;
 import java.util.List;
 import java.util.UUID;
@@ -20,6 +22,8 @@ import java.util.concurrent.CyclicBarrier;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.IntStream;
 import org.apache.ibatis.session.ExecutorType;
+import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** Steps in a service that refuses doubtful work, except that of the step "take", and whose pool has four connections. */
 record StepResultChecks(Service s) {
@@ -27,6 +31,7 @@ record StepResultChecks(Service s) {
 
     void run() throws Exception {
         checkEmptySteps();
+        checkCompensations();
         checkConfirms();
         checkIsolation();
         checkCallersCaches();
@@ -50,6 +55,39 @@ record StepResultChecks(Service s) {
         int request = store(() -> assertRefused("400", () -> s.call(s, () -> { })));
         assertWarning("may undo it twice", () -> Service.awaitEnd(s.run(false,
                 () -> s.stock.delegate(store(() -> s.stock.add(account, 1, Way.JDBC)), request))));
+    }
+
+    private void checkCompensations() throws Exception {
+        int account = openAccount(s.database);
+        Service.connect(s.database).execute("create table if not exists audit (id int)");
+        int audit = store(() -> s.jdbc().update("insert into audit values (1)"));
+        int credit = store(() -> s.stock.add(account, 1, Way.JPA));
+        int debit = store(() -> {
+            s.stock.add(account, -1, Way.JDBC);
+            s.jdbc().update("insert into audit values (2)");
+        });
+        assertEquals(List.of(), collectWarnings("assent.spring", "This may be", () -> rollBack(credit, debit)));
+        assertWarning("has not written", () -> rollBack(audit, credit));
+        assertWarning("has matched no row", () -> rollBack(credit, store(() -> s.stock.add(0, 1, Way.JDBC))));
+        assertWarning("after-rollback listener", () -> s.run(true,
+                () -> s.stock.runScripted(account, store(() -> s.context.publishEvent(new Shop.Receipt(1, ""))), 0)));
+        checkView(account);
+    }
+
+    private void rollBack(int script, int undoScript) throws Exception {
+        Service.awaitEnd(s.run(false, () -> s.stock.delegate(script, undoScript)));
+    }
+
+    private void checkView(int account) {
+        EntityManagerFactory unit = s.context.getBean(EntityManagerFactory.class);
+        try (EntityManager view = unit.createEntityManager()) {
+            TransactionSynchronizationManager.bindResource(unit, new EntityManagerHolder(view));
+            s.stock.load(account);
+            s.run(true, () -> s.stock.take(account, 10, Way.JDBC));
+            assertRefused("would overwrite", () -> s.stock.add(account, 5, Way.JPA));
+        } finally {
+            TransactionSynchronizationManager.unbindResource(unit);
+        }
     }
 
     /** The first confirm has read the row, and goes on once the other has read it too or waits for a lock. */

@@ -674,6 +674,28 @@ class StepsTest {
                 .flatMap(RepetitionChecks::listTests);
     }
 
+    /** Apache HttpClient drops the header there. */
+    @Test
+    void theTargetOfA303RepeatsItsVote() throws Exception {
+        try (Service s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.propagation.required=/other")) {
+            int account = openAccount(POSTGRESQL);
+            URI uri = new RepetitionChecks(s, s, true).redirect(303, () -> s.stock.take(account, 1, Way.JDBC), () -> { });
+            s.run(true, () -> {
+                AssentPropagation.Call call = new AssentPropagation(s.jta, List.of(Service.KEY)).beginCall("POST", uri);
+                String target = uri.resolve(post(uri.toString(), call.headers()).headers().firstValue("Location").get()) + "";
+                for (String each : List.of(target.replaceFirst("vote=xa-\\w{32}", "vote=xa-" + "0".repeat(32)), target)) {
+                    HttpResponse<String> response = HTTP.send(HttpRequest.newBuilder(URI.create(each)).build(),
+                            HttpResponse.BodyHandlers.ofString());
+                    assertEquals(each.equals(target), response.headers().firstValue("Assent-Vote").isPresent());
+                    if (each.equals(target)) {
+                        call.end(response.statusCode(), name -> response.headers().firstValue(name).orElse(null));
+                    }
+                }
+            });
+            assertEquals(-1, readBalance(POSTGRESQL, account));
+        }
+    }
+
     @Test
     void aJoinedWriteBesideASecondLevelCacheIsReported() {
         CLIENT.post("/resource/bank-a/test", Map.of());

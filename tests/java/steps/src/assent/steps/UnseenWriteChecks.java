@@ -124,6 +124,20 @@ record UnseenWriteChecks(Service s, Service reader) {
                 }))) {
             assertRefused(CAUSE, () -> s.run(true, work));
         }
+        for (int propagation : List.of(TransactionDefinition.PROPAGATION_REQUIRES_NEW,
+                TransactionDefinition.PROPAGATION_NOT_SUPPORTED)) {
+            assertRefused("neither sees nor can change", () -> s.run(true, () -> {
+                send(write);
+                runApart(propagation, () -> send(read));
+            }));
+        }
+        if (s.database.startsWith("jdbc:postgresql")) {
+            Service.connect(s.database).execute("create table posting (id int); create function post() returns trigger language "
+                    + "plpgsql as 'begin perform credit(new.id); return new; end'; "
+                    + "create trigger post after insert on posting for each row execute function post()");
+            assertRefused(CAUSE, () -> s.run(true,
+                    () -> send(insert, () -> s.jdbc().update("insert into posting values (?)", -account))));
+        }
         s.run(true, () -> s.call(reader, step));
         assertRefused(CAUSE + "|the step Stock.pay has failed", () -> s.run(true, () -> {
             send(write);

@@ -229,7 +229,8 @@ public final class AssentJta
 
     /** Not part of the API. Throws if the method of a step is running, but not as a step. */
     public void checkCaller() {
-        String reason = callerCheck.get();
+        LocalStep step = isActive() ? activeTransaction().completion.step() : null;
+        String reason = step != null && step.caller() == null ? null : callerCheck.get(); // nothing compensates a callback
         if (reason != null) {
             AssentException refusal = new AssentException("UNSUPPORTED", reason, null);
             if (isActive()) {

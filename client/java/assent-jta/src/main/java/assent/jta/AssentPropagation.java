@@ -91,7 +91,19 @@ public final class AssentPropagation {
     /** Not part of the API. Call it before any request. Returns whether the thread may be working for another one's call. */
     public boolean checkThread() {
         jta.checkCaller();
-        return jta.framework().workerWrites().watchesThread();
+        return jta.framework().workerWrites().watchesThread()
+                || jta.unseenWrites().findSuspendedCaller(jta.callingTransaction()) != null;
+    }
+
+    /** Not part of the API. Call it before any request to a service that joins. */
+    public void checkRequest(URI uri) {
+        jta.unseenWrites().checkRequest(jta.callingTransaction(), uri.getRawAuthority());
+    }
+
+    /** Not part of the API. The {@link #VOTE_HEADER} that a query proves with {@link Joined#proveVote}, or null. */
+    public String findProvenVote(String query) {
+        String xid = Invitation.findProvenVote(keys, query);
+        return xid == null ? null : xid + "=commit";
     }
 
     /** Not part of the API. A request that may change data goes to a service that joins, but without a transaction. */
@@ -271,10 +283,13 @@ public final class AssentPropagation {
         public void end(int status, UnaryOperator<String> responseHeaders) {
             boolean successful = status / 100 == 2;
             String vote = responseHeaders.apply(VOTE_HEADER);
-            if ((successful || status == 302 || status == 303) && (xid + "=commit").equals(vote)) {
+            if ((successful || status >= 302 && status <= 304) && (xid + "=commit").equals(vote)) {
                 Set<String> writes = UnseenWrites.parse(responseHeaders.apply(WRITTEN_TABLES_HEADER));
                 transaction.hiddenWrites.addAll(writes);
                 transaction.votedWrites.addAll(writes);
+                if (!writes.isEmpty()) {
+                    jta.unseenWrites().noteRemoteWrite(transaction, request.uri().getRawAuthority());
+                }
                 transaction.completion.children().recordVote(header);
                 if (responseHeaders.apply(RAN_STEP_HEADER) != null) {
                     transaction.completion.children().recordRemoteStep();
@@ -365,6 +380,11 @@ public final class AssentPropagation {
             if (transaction.completion.children().isEmpty()) {
                 transaction.completion.nesting().decline();
             }
+        }
+
+        /** After the vote: a query parameter for a client that follows a redirect without the header, and so loses the vote. */
+        public String proveVote() {
+            return Invitation.proveVote(keys.get(0), transaction.completion.nesting().invitation.xid());
         }
 
         /** The query parameter to append to a redirect's {@code target}, so that a client can follow it with the same header. */

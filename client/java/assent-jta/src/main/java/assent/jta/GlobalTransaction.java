@@ -52,6 +52,8 @@ final class GlobalTransaction implements Transaction {
     final Set<String> hiddenWrites = new HashSet<>();
     /** Those with which its own requests have voted, and after its vote also its branches. */
     final Set<String> votedWrites = new HashSet<>();
+    /** The authorities of the services whose votes had such tables. */
+    final Set<String> writtenServices = new HashSet<>();
     /** After the vote: whether a branch has chosen a search path or database. */
     boolean hasChangedSchema;
     private final AssentJta jta;

@@ -17,6 +17,7 @@ import java.util.regex.Pattern;
  */
 record Invitation(String xid, String parent, String incarnation, long timeoutMs, String nestedXid) {
     private static final String PERMIT = "assent-redirect=";
+    private static final Pattern PROOF = Pattern.compile("assent-vote=(xa-[0-9a-f]{32})\\.[0-9a-f]{64}");
     private static final Pattern REDIRECTED = Pattern.compile("(.*)[?&]" + PERMIT + "([0-9a-f]{64})");
     private static final long TIMEOUT_MS_MAX = 999_999_999;
     private static final Pattern FORMAT = Pattern.compile("(xid=(xa-[0-9a-f]{32}),parent=([A-Za-z0-9._~%-]{1,384}),"
@@ -55,6 +56,17 @@ record Invitation(String xid, String parent, String incarnation, long timeoutMs,
     /** The query parameter that makes {@code header} valid for a further target. Many clients follow a redirect with it. */
     static String permitRedirect(byte[] key, String header, String method, String target) {
         return PERMIT + signRedirect(key, header, method, target);
+    }
+
+    static String proveVote(byte[] key, String xid) {
+        return "assent-vote=" + xid + "." + sign(key, "vote," + xid, "GET", "");
+    }
+
+    /** The xid whose vote the query proves, or null. */
+    static String findProvenVote(List<byte[]> keys, String query) {
+        Matcher proof = PROOF.matcher(query);
+        return proof.find() && keys.stream().anyMatch(key -> isEqual(proveVote(key, proof.group(1)), proof.group()))
+                ? proof.group(1) : null;
     }
 
     /** Every instance of a service derives the same one, so the cluster still refuses a repeated request. */

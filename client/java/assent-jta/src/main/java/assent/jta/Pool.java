@@ -196,7 +196,7 @@ final class Pool {
             GlobalTransaction request = jta.unseenWrites().findSuspendedRequest(transaction);
             boolean mayDeadlock = request != null || completion.spansServices()
                     || completion.step() != null && completion.step().caller() != null;
-            LockWatch watch = mayDeadlock && (session.isPostgresql() || session.isMysql())
+            LockWatch watch = mayDeadlock && !Session.isGuards(sql) && (session.isPostgresql() || session.isMysql())
                     ? new LockWatch(jta, target, this, completion, request) : null;
             try (watch) {
                 if (writeWatch != null && !branch.id.isLocal() && completion.isNested()) {

@@ -30,6 +30,16 @@ public final class StepTransactions {
         JsonNode post(String path, Map<String, Object> fields);
     }
 
+    /**
+     * An estimate from the SQL of a step or callback, in which each table has one bit.
+     *
+     * @param modified the tables in which it has updated or deleted rows
+     * @param missedRows whether an update or deletion has matched no row
+     */
+    public record Changes(long written, long modified, boolean missedRows) {
+        public static final long ALL = (1L << 61) - 1;
+    }
+
     /** {@code keys} are those of {@link AssentPropagation}. */
     public StepTransactions(AssentJta jta, List<String> keys) {
         this.jta = jta;
@@ -65,6 +75,11 @@ public final class StepTransactions {
     /** Whether the thread's transaction, which must exist, has called a step. */
     public boolean hasCalledStep() {
         return jta.activeTransaction().hasCalledStep;
+    }
+
+    /** Of the thread's step or callback, in the database of its guard row. */
+    public Changes getChanges() {
+        return jta.activeTransaction().completion.branches().get(0).lease.tables().getChanges();
     }
 
     /** Runs a prepared query in the thread's transaction, and lets it see what steps have committed. */

@@ -11,6 +11,7 @@ import java.util.Arrays;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
 import java.util.regex.Matcher;
@@ -30,6 +31,8 @@ final class TableWatch {
     private static final Pattern SIMPLE_CHANGE = Pattern.compile(Jdbc.LEADING + "(?:update|delete\\s+from)\\s+"
             + "[`\"]?(\\w+)[`\"]?\\s(?!.*\\b(?:select|from|using|join|or)\\b).*?\\bwhere(\\s.*)");
 
+    private static final Pattern TARGET = Pattern.compile(Jdbc.LEADING
+            + "(?:(insert|replace|merge)\\b[\\w\\s]*?\\binto|update|delete\\s+from)\\s+(?:\\S+\\.)?[`\"]?(\\w+)");
     private static final Pattern LOCKS =
             Pattern.compile("(?i)for (?:no key )?update|for share|share mode|(?:un|_)lock\\w*\\s*\\(");
     /** MariaDB and MySQL release shared locks at the prepare, and the locks of a session at its end. */
@@ -51,6 +54,10 @@ final class TableWatch {
     private final Set<String> missed = new HashSet<>();
     /** MariaDB and MySQL: the words of those statements, for the writes of services that name tables. */
     private final Set<String> words = new HashSet<>();
+    /** PostgreSQL: the same for the statements that search no rows themselves, and the tables that those name. */
+    private final Set<String> missedByTriggers = new HashSet<>();
+    private final Set<String> targets = new HashSet<>();
+    private StepTransactions.Changes changes = new StepTransactions.Changes(0, 0, false);
     private long statements;
     /** PostgreSQL's response since the last statement, or null. */
     private Map<String, Boolean> locks;
@@ -97,6 +104,9 @@ final class TableWatch {
         }
         boolean isQuery = result instanceof ResultSet || Boolean.TRUE.equals(result);
         boolean changes = Jdbc.seemsToWrite(sql, result) && !StatementWatch.isControl(sql);
+        if (transaction.completion.step() != null && (changes || Jdbc.startsWithWrite(sql)) && !isOwn(sql)) {
+            noteChange(TARGET.matcher(String.valueOf(sql)), changes);
+        }
         hasQueried |= isQuery;
         hasChangedRows |= changes;
         hasLocked = hasLocked || isQuery && sql != null && LOCKS.matcher(sql).find();
@@ -111,7 +121,28 @@ final class TableWatch {
             if (!session.isPostgresql()) {
                 words.addAll(UnseenWrites.listWords(sql));
             }
+        } else if (!hidden.isEmpty() && session.isPostgresql() && !isOwn(sql)) {
+            Matcher target = TARGET.matcher(sql);
+            if (target.lookingAt()) {
+                missedByTriggers.addAll(hidden);
+                targets.add(target.group(2).toLowerCase(Locale.ROOT));
+            }
         }
+    }
+
+    private void noteChange(Matcher target, boolean foundRows) {
+        boolean named = target.lookingAt();
+        long bit = !foundRows ? 0 : named ? 1L << Math.floorMod(target.group(2).toLowerCase(Locale.ROOT).hashCode(), 61)
+                : StepTransactions.Changes.ALL;
+        changes = new StepTransactions.Changes(changes.written() | bit,
+                changes.modified() | (named && target.group(1) == null ? bit : 0),
+                changes.missedRows() || !foundRows && named && target.group(1) == null);
+    }
+
+    /** Of a step or callback. Its queries may have written anything, unless a statement has evidently changed rows. */
+    StepTransactions.Changes getChanges() {
+        return hasQueried && changes.written() == 0 && !changes.missedRows() || session.isExposed()
+                ? new StepTransactions.Changes(StepTransactions.Changes.ALL, 0, false) : changes;
     }
 
     private void noteJoinedStatement(String sql, boolean changes) {
@@ -209,6 +240,12 @@ final class TableWatch {
             if (!words.isEmpty()) {
                 unseen.compare(missed, resource, session, words);
             }
+        }
+        List<String> indirect = missedByTriggers.isEmpty() ? List.of() : listTables(wrote).entrySet().stream()
+                .filter(Map.Entry::getValue).map(table -> removeSchema(table.getKey()))
+                .filter(table -> !targets.contains(table.toLowerCase(Locale.ROOT))).toList();
+        if (!indirect.isEmpty()) {
+            unseen.compare(missedByTriggers, resource, session, indirect);
         }
         List<String> writes = wrote && transaction.completion.isNested() ? listWrites() : List.of();
         if (transaction.completion.isNested()) {

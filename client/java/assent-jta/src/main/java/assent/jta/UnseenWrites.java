@@ -34,6 +34,8 @@ final class UnseenWrites {
 
     /** The joined request that this thread serves, even while its transaction is suspended. */
     private final ThreadLocal<GlobalTransaction> requests = new ThreadLocal<>();
+    /** The outermost transaction of this thread whose requests have written. */
+    private final ThreadLocal<GlobalTransaction> callers = new ThreadLocal<>();
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
     private final List<BooleanSupplier> caches = new CopyOnWriteArrayList<>();
     private volatile UnseenWritePolicy policy = UnseenWritePolicy.WARN;
@@ -45,6 +47,28 @@ final class UnseenWrites {
     /** Null when the request has ended. */
     void setRequest(GlobalTransaction request) {
         requests.set(request);
+    }
+
+    /** A request of {@code caller} to the service with this authority has voted with writes. */
+    void noteRemoteWrite(GlobalTransaction caller, String service) {
+        caller.writtenServices.add(service);
+        if (callers.get() == null || !callers.get().isActive()) {
+            callers.set(caller);
+        }
+    }
+
+    /** Null unless this thread has suspended a transaction whose requests have written. {@code current} may be null. */
+    GlobalTransaction findSuspendedCaller(GlobalTransaction current) {
+        GlobalTransaction caller = callers.get();
+        return caller != null && caller != current && caller.isActive() ? caller : null;
+    }
+
+    void checkRequest(GlobalTransaction current, String service) {
+        GlobalTransaction caller = findSuspendedCaller(current);
+        if (caller != null && caller.writtenServices.contains(service)) {
+            report("a method with REQUIRES_NEW or NOT_SUPPORTED sends a request to " + service.replaceFirst(".*@", "")
+                    + ", which neither sees nor can change what a request of the suspended transaction has written there");
+        }
     }
 
     void addCache(BooleanSupplier isUsed) {

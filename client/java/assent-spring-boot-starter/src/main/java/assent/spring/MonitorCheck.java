@@ -11,26 +11,31 @@ import java.util.regex.Pattern;
 
 /**
  * Finds a {@code synchronized} block around a transactional method that takes part in the transaction of a joined request, a step
- * or the guard. That block ends before the commit. The question pauses the JVM, so only a method's first calls are examined.
+ * or the guard. That block ends before the commit. The question pauses the JVM, so it follows a method's first calls,
+ * and then at most one call a second.
  */
 final class MonitorCheck {
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final int NAMED_CALLS_MAX = 10;
     /** All calls of a {@code TransactionTemplate} have the same name. */
     private static final int UNNAMED_CALLS_MAX = 500;
+    private static final long PAUSE_NS = 1_000_000_000;
     /** The classes that begin those transactions. */
     private static final Pattern OWNERS = Pattern.compile(
             "assent\\.(?:client\\.SpringTransaction|spring\\.(?:web\\.JoinFilter|steps\\.StepScope))");
 
     private final Map<String, Integer> calls = new ConcurrentHashMap<>();
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
+    private volatile long due = System.nanoTime();
 
     /** Call it when the method begins. {@code name} may be null. */
     void check(String name) {
         int limit = name == null ? UNNAMED_CALLS_MAX : NAMED_CALLS_MAX;
-        if (calls.merge(String.valueOf(name), 1, (count, one) -> Math.min(count, limit) + one) > limit) {
+        if (calls.merge(String.valueOf(name), 1, (count, one) -> Math.min(count, limit) + one) > limit
+                && System.nanoTime() - due < 0) {
             return;
         }
+        due = System.nanoTime() + PAUSE_NS;
         @SuppressWarnings("deprecation") // Java 17 has no threadId()
         long[] ids = {Thread.currentThread().getId()};
         ThreadInfo thread = ManagementFactory.getThreadMXBean().getThreadInfo(ids, true, false)[0];

@@ -4,6 +4,7 @@ import assent.client.AssentException;
 import assent.jta.AssentJta;
 import assent.jta.StepTransactions;
 import jakarta.persistence.EntityManagerFactory;
+import java.lang.reflect.Method;
 import java.sql.Blob;
 import java.sql.Clob;
 import java.time.temporal.Temporal;
@@ -29,6 +30,8 @@ import org.springframework.util.ReflectionUtils;
  * therefore compared with what the caller has loaded. This class is loaded only if Hibernate is present.
  */
 final class StaleEntities {
+    private static final Method GET_SESSION = ClassUtils.getMethod(PreUpdateEvent.class, "getSession");
+
     private final AssentJta jta;
     private final StepTransactions transactions;
 
@@ -76,12 +79,15 @@ final class StaleEntities {
             caller.doubt().warn("it changes a " + event.getPersister().getEntityName() + " that its caller has loaded, and the "
                     + "caller's entity keeps the old values. Return what the caller needs");
         }
-        if (!noteFirstWrite(event.getEntity()) || loaded == null || !transactions.hasCalledStep()) {
+        if (!noteFirstWrite(event.getEntity()) || loaded == null) {
             return false;
         }
         EntityPersister persister = event.getPersister();
         SharedSessionContractImplementor session = (SharedSessionContractImplementor) ReflectionUtils.invokeMethod(
-                ClassUtils.getMethod(PreUpdateEvent.class, "getSession"), event);
+                GET_SESSION, event);
+        if (!transactions.hasCalledStep() && !StepScope.CALLERS.contains(session)) {
+            return false;
+        }
         Object[] stored = transactions.readLatest(() -> persister.getDatabaseSnapshot(event.getId(), session));
         int[] written = !event.getEntity().getClass().isAnnotationPresent(DynamicUpdate.class) ? null
                 : persister.findDirty(event.getState(), loaded, event.getEntity(), session);

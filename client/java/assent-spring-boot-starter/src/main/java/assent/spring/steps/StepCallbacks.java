@@ -58,7 +58,8 @@ final class StepCallbacks {
         StepMethod.Callback callback = call.op().equals("cancel") ? method.cancel : method.confirm;
         int isolation = callback.isolation() != TransactionDefinition.ISOLATION_DEFAULT ? callback.isolation()
                 : payload.path("isolation").asInt(TransactionDefinition.ISOLATION_DEFAULT);
-        return runner.scope.runCallback(isolation, runner.doubts.openCallback(method, call.op().equals("cancel")), () -> {
+        Doubts.Call doubt = runner.doubts.openCallback(method, call.op().equals("cancel"));
+        return runner.scope.runCallback(isolation, doubt, () -> {
             Guard.Verdict verdict = StepScope.enterGuard(step, call.xid(), call.branch(), call.op());
             boolean committed = verdict == Guard.Verdict.RUN;
             if ((verdict == Guard.Verdict.EMPTY || verdict == Guard.Verdict.NO_TRY)
@@ -90,6 +91,9 @@ final class StepCallbacks {
                 execution.verify();
                 TransactionSynchronizationUtils.triggerFlush();
                 checkEntities.run();
+                if (committed) {
+                    runner.compensations.checkCallback(step, call, runner.transactions.getChanges(), doubt);
+                }
             }
             return verdict;
         });

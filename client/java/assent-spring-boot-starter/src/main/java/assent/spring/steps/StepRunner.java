@@ -8,6 +8,7 @@ import assent.jta.AssentJta;
 import assent.jta.StepTransactions;
 import assent.spring.DescribedDataSource;
 import assent.spring.web.ErrorResponses;
+import assent.spring.web.SpringInternals;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.agroal.api.AgroalDataSource;
 import java.util.HashMap;
@@ -15,6 +16,7 @@ import java.util.Map;
 import org.aopalliance.intercept.MethodInvocation;
 import org.springframework.aop.ProxyMethodInvocation;
 import org.springframework.transaction.IllegalTransactionStateException;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
 import org.springframework.util.ClassUtils;
 
@@ -29,6 +31,8 @@ final class StepRunner {
     final StepScope scope;
     final StepJson json;
     final Doubts doubts;
+    final CompensationCheck compensations = new CompensationCheck();
+    private final SpringInternals.Hooks hooks = SpringInternals.Hooks.resolve();
     private final StepSettings settings;
 
     /** Rolls the local transaction back, although the method has returned. */
@@ -89,6 +93,13 @@ final class StepRunner {
                 Object value = runMethod(method, attempt.branch(), call);
                 if (!jta.getRollbackOnly()) {
                     json.requireUnchanged(method, call.getArguments(), arguments);
+                    if (doubt.expectsChange()) {
+                        compensations.recordStep(step, owner, attempt.branch(), transactions.getChanges());
+                    }
+                    if (TransactionSynchronizationManager.getSynchronizations().stream().anyMatch(hooks::dependsOnOutcome)) {
+                        doubt.warn("it has an after-commit or after-rollback listener, which follows the step's own commit and "
+                                + "not the caller's outcome. Use a confirm or the compensation");
+                    }
                     if (method.keepsResult()) {
                         attempt.keepResult(json.encodeResult(method, value));
                     }

@@ -16,9 +16,12 @@ import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Set;
+import java.util.WeakHashMap;
 import java.util.concurrent.ConcurrentHashMap;
 import javax.sql.DataSource;
 import org.springframework.jdbc.CannotGetJdbcConnectionException;
@@ -36,6 +39,8 @@ import org.springframework.util.ClassUtils;
 final class StepScope {
     static final boolean HAS_JPA = ClassUtils.isPresent("org.springframework.orm.jpa.EntityManagerHolder", null)
             && ClassUtils.isPresent("jakarta.persistence.Entity", null);
+    /** The sessions that had entities when a step ran. That of open-in-view outlives the transaction. */
+    static final Set<Object> CALLERS = Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
     private static final SQLExceptionSubclassTranslator TRANSLATOR = new SQLExceptionSubclassTranslator();
 
     private final AssentJta jta;
@@ -96,6 +101,7 @@ final class StepScope {
         List<Object> sessions = attempt != null && HAS_JPA ? EntityManagers.listHoldingEntities() : List.of();
         if (!sessions.isEmpty()) {
             attempt.noteEntities();
+            CALLERS.addAll(sessions);
         }
         // The work must neither read the stale entities of open-in-view nor commit changes that no compensation knows.
         Map<Object, Object> views = HAS_JPA ? EntityManagers.unbindViews() : Map.of();

@@ -77,6 +77,9 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
         }
         String origin = formatOrigin(uri);
         boolean listed = isListed(uri);
+        if (listed) {
+            propagation.checkRequest(uri);
+        }
         if (!propagation.hasTransaction()) {
             if (listed && !AssentPropagation.isSafe(method)) {
                 propagation.noteOutsideCall(origin);

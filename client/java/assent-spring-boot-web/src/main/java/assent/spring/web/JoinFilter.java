@@ -44,7 +44,8 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
 
     @Override
     protected boolean shouldNotFilter(HttpServletRequest request) {
-        if (request.getHeader(AssentPropagation.TRANSACTION_HEADER) != null || required.matches(request)) {
+        if (request.getHeader(AssentPropagation.TRANSACTION_HEADER) != null || required.matches(request)
+                || findProvenVote(request) != null) {
             return false;
         }
         if (propagation != null && required.isEmpty() && !AssentPropagation.isSafe(request.getMethod())
@@ -59,6 +60,13 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
     @Override
     protected void doFilterInternal(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
             throws ServletException, IOException {
+        String vote = findProvenVote(request);
+        if (vote != null) {
+            response.setHeader(AssentPropagation.VOTE_HEADER, vote);
+            response.setHeader(AssentPropagation.RAN_STEP_HEADER, "true");
+            chain.doFilter(request, response);
+            return;
+        }
         AssentPropagation.Joined joined = null;
         boolean outside = CallThreads.isOutsideJoin();
         CallThreads.setOutsideJoin(false);
@@ -95,6 +103,13 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
         } finally {
             CallThreads.setOutsideJoin(outside);
         }
+    }
+
+    /** Null unless it follows the 303 of a request that has voted, and its client has dropped the header. */
+    private String findProvenVote(HttpServletRequest request) {
+        return propagation == null || request.getQueryString() == null || !request.getMethod().equals("GET")
+                || request.getHeader(AssentPropagation.TRANSACTION_HEADER) != null || required.matches(request) ? null
+                : propagation.findProvenVote(request.getQueryString());
     }
 
     private void handle(AssentPropagation.Joined joined, HttpServletRequest request, JoinedResponse response,

@@ -22,7 +22,7 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
 
     /** A 302 may as well lead to an error page. */
     static boolean isSuccess(int status) {
-        return status / 100 == 2 || status == SC_SEE_OTHER;
+        return status / 100 == 2 || status == SC_SEE_OTHER || status == SC_NOT_MODIFIED;
     }
 
     /** The container would send it before the vote. */
@@ -51,7 +51,7 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
     /** Call it after the handler. It votes if the work is to commit, and lets a client go on where that is safe. */
     void conclude(JoinedSynchronizations synchronizations) throws JoinException {
         int status = getStatus();
-        if (status / 100 == 2) {
+        if (status / 100 == 2 || status == SC_NOT_MODIFIED) {
             synchronizations.vote();
         } else if (status == SC_UNAUTHORIZED) {
             joined.decline();
@@ -67,20 +67,21 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
         if (hasWork && status == SC_SEE_OTHER && !mayBeLogin) {
             synchronizations.vote();
             if (joined.writtenTables() == null && joined.outsideWrite() == null) { // the next request would not see its writes
-                permit("GET");
+                permit("GET", joined.proveVote());
             }
         } else if (!hasWork && keepsMethod && !mayBeLogin) {
             joined.decline();
-            permit(request.getMethod());
+            permit(request.getMethod(), null);
         } else {
             setHeader(AssentPropagation.REFUSAL_HEADER, "this redirect may stand for a login or a failure, so the request was "
                     + "rolled back. Respond with 2xx or 303 after a success, or with 307 before any write");
         }
     }
 
-    /** Only for a target in this service, because the parameter is a signature. */
-    private void permit(String method) {
+    /** Only for a target in this service, because the parameter is a signature. {@code proof} is another one, or null. */
+    private void permit(String method, String proof) {
         String location = getHeader("Location");
+        location = location == null || proof == null ? location : location + (location.contains("?") ? "&" : "?") + proof;
         try {
             URI own = URI.create(request.getRequestURL().toString());
             URI target = location == null || location.contains("#") ? null

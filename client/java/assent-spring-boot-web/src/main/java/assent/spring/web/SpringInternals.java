@@ -16,15 +16,19 @@ public final class SpringInternals {
             Pattern.compile("org\\.(?:springframework|mybatis)\\.|assent\\.(?:client|spring)\\.");
 
     /** The fields of Spring's synchronizations that say what they would do after a commit. {@code jms} is null without JMS. */
-    record Hooks(Field listener, Field jms) {
+    public record Hooks(Field listener, Field jms) {
         /** Throws if this version of Spring lacks one. */
-        static Hooks resolve() {
+        public static Hooks resolve() {
             return new Hooks(
                     findField("org.springframework.transaction.event.TransactionalApplicationListenerSynchronization", "listener",
                             TransactionalApplicationListener.class),
                     !ClassUtils.isPresent("org.springframework.jms.connection.ConnectionFactoryUtils", LOADER) ? null
                             : findField("org.springframework.jms.connection.ConnectionFactoryUtils$JmsResourceSynchronization",
                                     "transacted", boolean.class));
+        }
+
+        public boolean dependsOnOutcome(TransactionSynchronization synchronization) {
+            return isOfApplication(synchronization) && (needsCommit(synchronization) || needsOutcome(synchronization));
         }
 
         /** Whether it is a listener or a class of the application, and not the resource of a library. */

@@ -1,0 +1,49 @@
+package assent.spring.steps;
+
+import assent.client.Call;
+import assent.client.internal.GuardBegin;
+import assent.jta.StepTransactions.Changes;
+import java.sql.PreparedStatement;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+import org.springframework.jdbc.core.JdbcTemplate;
+
+/**
+ * Warns of a callback whose changes do not fit its step's. A step leaves the tables that it has written in the token of its
+ * guard row. That costs a round trip, so a process does it only for the first calls of each step with each set of tables.
+ */
+final class CompensationCheck {
+    private static final int CALLS_MAX = 1000;
+    private static final long IS_KNOWN = Changes.ALL + 1;
+
+    private final Map<List<Object>, Integer> calls = new ConcurrentHashMap<>();
+
+    /** Call it after the step's last statement. */
+    void recordStep(BoundStep step, String xid, String branch, Changes changes) {
+        if (changes.written() != Changes.ALL && calls.merge(List.of(step.method.name, changes.written()), 1,
+                (count, one) -> Math.min(count, CALLS_MAX) + one) <= CALLS_MAX) {
+            new JdbcTemplate(step.dataSource).execute(GuardBegin.SQL_MARK
+                    + "update assent_branch set token = ? where xid = ? and branch = ?", (PreparedStatement statement) -> {
+                        statement.setLong(1, IS_KNOWN | changes.written());
+                        statement.setString(2, xid);
+                        statement.setString(3, branch);
+                        return statement.execute();
+                    });
+        }
+    }
+
+    /** Call it after the last statement of a callback whose step has committed. */
+    void checkCallback(BoundStep step, Call call, Changes changes, Doubts.Call doubt) {
+        if (changes.written() == 0 && changes.missedRows()) {
+            doubt.warn("its " + call.op() + " has matched no row, but counts as done. Throw or return false to have it repeated");
+        } else if (call.op().equals("cancel") && changes.written() != 0 && changes.written() != Changes.ALL) {
+            long token = new JdbcTemplate(step.dataSource).queryForObject(
+                    "select token from assent_branch where xid = ? and branch = ?", Long.class, call.xid(), call.branch());
+            if (token == IS_KNOWN || token > IS_KNOWN && (changes.modified() & ~token) != 0) {
+                doubt.warn("its compensation changes a table that the step has not written. If the step has declined, it must "
+                        + "throw. The steps and listed services that it calls are undone without its compensation");
+            }
+        }
+    }
+}
