@@ -109,7 +109,8 @@
     "begin if to_regclass('" PROTECTION "') is null then "                                                   \
     "execute format('create view %s." PROTECTION " as select 1 as unused "                                   \
     "from {table}, " STAMPS ", " OWNERS " where false', " POSTGRESQL_SCHEMA "); end if; "                    \
-    "exception when insufficient_privilege or duplicate_table or unique_violation then null; end; "
+    "exception when insufficient_privilege or duplicate_table or duplicate_object or unique_violation "      \
+    "then null; end; "
 #define UNPROTECT_TABLES                                                                                     \
     "begin drop view if exists " PROTECTION "; exception when insufficient_privilege then null; end; "
 
