@@ -8,6 +8,7 @@ import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnWebApplication;
 import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.boot.context.properties.bind.ConstructorBinding;
 import org.springframework.boot.context.properties.bind.DefaultValue;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Condition;
@@ -24,6 +25,15 @@ public class PropagationConfiguration {
     /** The starter binds this too, and refuses a misspelt property. */
     public record Propagation(@DefaultValue List<String> key, @DefaultValue List<String> services, boolean join,
             @DefaultValue List<String> required, @DefaultValue("warn") AssentPropagation.UnseenWritePolicy unseenWrites) {
+        /** The constructor to which Spring binds the properties. */
+        @ConstructorBinding
+        public Propagation {
+        }
+
+        /** With a warning for unseen writes. */
+        public Propagation(List<String> key, List<String> services, boolean join, List<String> required) {
+            this(key, services, join, required, AssentPropagation.UnseenWritePolicy.WARN);
+        }
     }
 
     private static Propagation bind(Environment environment) {
