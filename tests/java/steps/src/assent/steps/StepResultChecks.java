@@ -15,6 +15,7 @@ import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.sql.Connection;
 import java.util.List;
+import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -22,6 +23,7 @@ import java.util.concurrent.CyclicBarrier;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.IntStream;
 import org.apache.ibatis.session.ExecutorType;
+import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -45,12 +47,19 @@ record StepResultChecks(Service s) {
     private void checkEmptySteps() throws Exception {
         int account = openAccount(s.database);
         int refund = store(() -> s.stock.add(account, -1, Way.JDBC));
+        int undo = store(() -> { });
         LateCommitChecks.Balances mapper = LateCommitChecks.createMapper(s, ExecutorType.SIMPLE);
         for (Code work : List.<Code>of(() -> { }, () -> s.stock.load(account), () -> s.stock.add(0, 1, Way.JDBC),
                 () -> mapper.write(0, 1), () -> s.stock.take(account, 1, Way.JDBC))) {
-            assertRefused("has changed no row itself", () -> s.run(false, () -> s.stock.delegate(store(work), refund)));
+            forgetWarnings();
+            assertWarning("has changed no row itself", () -> Service.awaitEnd(s.run(false,
+                    () -> s.stock.delegate(store(work), undo))));
         }
-        s.run(false, () -> s.stock.delegate(store(() -> s.jdbc().queryForList("select credit(?)", account)), refund));
+        forgetWarnings();
+        int credit = store(() -> s.jdbc().queryForList("select credit(?)", account));
+        List<String> warnings = collectWarnings("assent.spring", "This may be",
+                () -> Service.awaitEnd(s.run(false, () -> s.stock.delegate(credit, refund))));
+        assertTrue(warnings.stream().noneMatch(w -> w.contains("has changed no row itself")), warnings.toString());
         Service.await("all are compensated", () -> readBalance(s.database, account) == 0);
         int request = store(() -> assertRefused("400", () -> s.call(s, () -> { })));
         assertWarning("may undo it twice", () -> Service.awaitEnd(s.run(false,
@@ -147,6 +156,11 @@ record StepResultChecks(Service s) {
             s.stock.take(account, 1, Way.JDBC);
         }), task -> new Thread(task).start())).toList().forEach(CompletableFuture::join);
         assertEquals(-POOL_SIZE, readBalance(s.database, account));
+    }
+
+    /** Each warning appears only once. */
+    private void forgetWarnings() {
+        ((Set<?>) new DirectFieldAccessor(s.context.getBean("assentStepRunner")).getPropertyValue("doubts.warned")).clear();
     }
 
     private static void assertWarning(String text, Code work) {

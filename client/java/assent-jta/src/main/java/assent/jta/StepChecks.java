@@ -77,7 +77,7 @@ final class StepChecks {
         if (step.doubt().expectsChange() && transaction.completion.branches().get(0).resource == resource
                 && (tables.countStatements() > 0 || transaction.hasCalledOthers || step.doubt().hasReturnedValue())
                 && !hasChangedRows()) {
-            step.doubt().report("it has changed no row itself, but counts as done, so a rollback runs its compensation. Decline "
+            step.doubt().warn("it has changed no row itself, but counts as done, so a rollback runs its compensation. Decline "
                     + "by throwing, let the compensation take the result, or declare alwaysCompensate for an effect elsewhere. "
                     + "The steps and listed services that it calls are undone without its compensation");
         }

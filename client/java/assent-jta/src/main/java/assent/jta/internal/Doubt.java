@@ -5,6 +5,9 @@ public interface Doubt {
     /** Throws if such work is to be refused. */
     void report(String reason);
 
+    /** Never refuses: for work that is usually correct, or that is known only after the step has committed. */
+    void warn(String reason);
+
     /** Whether its compensation assumes that it has changed rows. */
     boolean expectsChange();
 

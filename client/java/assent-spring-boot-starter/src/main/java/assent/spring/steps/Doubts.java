@@ -41,8 +41,8 @@ final class Doubts {
             Doubts.this.report(step, reason);
         }
 
-        /** For work that is usually correct, or that is known only after the step has committed. */
-        void warn(String reason) {
+        @Override
+        public void warn(String reason) {
             if (!isReviewed(step) && warned.add(describe(step, reason))) {
                 LOG.log(Level.WARNING, "This may be a mistake: {0}", describe(step, reason));
             }
