@@ -38,11 +38,23 @@ static const char *const settings[][2] = {
 
 /* ---- callbacks of the library ---- */
 
+/* Their argument.  It outlives the producer if the library cannot stop its threads. */
+struct producer_handle {
+    struct producer *_Atomic producer; /* NULL: abandoned */
+};
+
+static struct producer *get_producer(void *handle)
+{
+    return ((struct producer_handle *)handle)->producer;
+}
+
 /* On the library's threads, for every broker that the cluster advertises. */
 static int on_connect(int fd, const struct sockaddr *address, int size, const char *name, void *data)
 {
-    const struct producer *p = data;
+    const struct producer *p = get_producer(data);
     char why[BROKERS_ERROR_BYTES_MAX];
+    if (p == NULL)
+        return ECANCELED;
     link_discard_on_close(fd);
     if (networks_permit(p->target->networks, address, why, sizeof(why)))
         return connect(fd, address, (socklen_t)size) == 0 || errno == EINPROGRESS ? 0 : errno;
@@ -52,7 +64,7 @@ static int on_connect(int fd, const struct sockaddr *address, int size, const ch
 
 static void on_error(rd_kafka_t *kafka, int error, const char *reason, void *data)
 {
-    struct producer *p = data;
+    struct producer *p = get_producer(data);
     (void)kafka;
     p->all_down = p->all_down || error == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN;
     p->fatal = p->fatal || error == RD_KAFKA_RESP_ERR__FATAL;
@@ -77,7 +89,7 @@ static void report_request(struct producer *p, struct broker_request *request, r
 static void on_delivery(rd_kafka_t *kafka, const rd_kafka_message_t *message, void *data)
 {
     (void)kafka;
-    report_request(data, message->_private, message->err);
+    report_request(get_producer(data), message->_private, message->err);
 }
 
 /* ---- settings ---- */
@@ -132,7 +144,7 @@ static bool configure(struct producer *p, rd_kafka_conf_t *conf)
 {
     static const char *const protocols[2][2] = {{"plaintext", "ssl"}, {"sasl_plaintext", "sasl_ssl"}};
     const bool tls = strcmp(p->target->conn.tls, "disable") != 0, login = p->target->conn.user[0] != 0;
-    rd_kafka_conf_set_opaque(conf, p);
+    rd_kafka_conf_set_opaque(conf, p->handle);
     rd_kafka_conf_set_log_cb(conf, NULL);
     rd_kafka_conf_set_error_cb(conf, on_error);
     rd_kafka_conf_set_dr_msg_cb(conf, on_delivery);
@@ -153,15 +165,23 @@ bool producer_open(struct producer *p, struct link *link, const struct link_targ
     static const uint64_t one = 1;
     char error[BROKERS_ERROR_BYTES_MAX];
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
-    *p = (struct producer){.link = link, .target = target};
+    *p = (struct producer){.link = link, .target = target, .handle = malloc(sizeof *p->handle)};
+    if (p->handle == NULL)
+        abort();
+    p->handle->producer = p;
     TAILQ_INIT(&p->reported);
-    if (configure(p, conf) && set_kind(p, conf, kind)) {
-        p->kafka = rd_kafka_new(RD_KAFKA_PRODUCER, conf, error, sizeof(error));
-        if (p->kafka == NULL)
-            link_note_error(link, "librdkafka: %s", error);
-    }
+    const bool configured = configure(p, conf) && set_kind(p, conf, kind);
+    p->kafka = configured ? rd_kafka_new(RD_KAFKA_PRODUCER, conf, error, sizeof(error)) : NULL;
     if (p->kafka == NULL) {
-        rd_kafka_conf_destroy(conf);
+        /* The start has timed out, as after a jump of the clock.  Its threads go on, and use the settings. */
+        const bool abandoned = configured && errno == EDEADLK;
+        if (configured)
+            link_note_error(link, "librdkafka: %s", error);
+        p->handle->producer = NULL;
+        if (!abandoned) {
+            rd_kafka_conf_destroy(conf);
+            free(p->handle);
+        }
         return false;
     }
     p->events = rd_kafka_queue_get_main(p->kafka);
@@ -179,6 +199,7 @@ void producer_close(struct producer *p)
     for (struct broker_request *request; (request = producer_take_reported(p)) != NULL;)
         producer_finish_request(request);
     rd_kafka_destroy(p->kafka);
+    free(p->handle);
     p->kafka = NULL;
 }
 

@@ -17,6 +17,7 @@ struct producer {
     rd_kafka_t *kafka; /* NULL: closed */
     uint32_t pending;  /* requests without a delivery report */
     /* private */
+    struct producer_handle *handle;
     struct link *link;
     const struct link_target *target;
     struct broker_queue reported;
