@@ -324,7 +324,7 @@ static bool head_of(const uint8_t *p, size_t left, struct head *h)
     return true;
 }
 
-size_t codec_skip(struct assent_bytes bytes)
+static size_t skip_nested_value(struct assent_bytes bytes)
 {
     uint64_t open[ASSENT_NESTING_MAX + 1]; /* values still to come at each depth */
     uint32_t depth = 0;
@@ -352,6 +352,12 @@ size_t codec_skip(struct assent_bytes bytes)
             depth--;
         }
     }
+}
+
+size_t codec_skip(struct assent_bytes bytes)
+{
+    /* The type of a command is a small number, and its session is often nil. */
+    return bytes.size > 0 && (bytes.base[0] <= 0x7f || bytes.base[0] == 0xc0) ? 1 : skip_nested_value(bytes);
 }
 
 /* ---- reading: a node is msgpack-c's object under another name, so that its header stays here */

@@ -250,11 +250,18 @@ static int seal_encoded(struct sealing *s, struct assent_bytes *bytes, void **me
     return rv;
 }
 
+bool seal_has_mark(struct assent_bytes bytes)
+{
+    /* memmem() first builds a table, which costs more than the search of a short result. */
+    return bytes.size >= sizeof SEAL_MARK - 1 && memchr(bytes.base, '-', bytes.size) != NULL &&
+           memmem(bytes.base, bytes.size, SEAL_MARK, sizeof SEAL_MARK - 1) != NULL;
+}
+
 int seal_command(const struct seal *seal, uint32_t level, struct assent_bytes *bytes, void **memory,
                  char *why, size_t why_size)
 {
     *memory = NULL;
-    if (memmem(bytes->base, bytes->size, SEAL_MARK, sizeof(SEAL_MARK) - 1) != NULL) {
+    if (seal_has_mark(*bytes)) {
         snprintf(why, why_size, "a text in the request looks like one that a node has sealed");
         return ASSENT_INVALID;
     }
@@ -360,7 +367,7 @@ bool seal_open_value(const struct seal *seal, struct assent_bytes ns, struct ass
                      struct codec_writer *w)
 {
     struct codec_arena arena;
-    if (memmem(bytes.base, bytes.size, SEAL_MARK, sizeof(SEAL_MARK) - 1) == NULL)
+    if (!seal_has_mark(bytes))
         return false;
     codec_arena_init(&arena);
     const struct codec_node *tree = codec_parse(&arena, bytes);

@@ -37,7 +37,10 @@ size_t seal_field(const struct seal *seal, struct assent_bytes stored_xid, struc
 void seal_open_tree(const struct seal *seal, struct assent_bytes ns, struct codec_arena *arena,
                     const struct codec_node *tree);
 
-/* The same of an encoded result.  False: there is nothing sealed in it; true: the writer has it. */
+/* Does a text in these bytes look like a sealed one? */
+bool seal_has_mark(struct assent_bytes bytes);
+
+/* As seal_open_tree(), for an encoded result.  False: there is nothing sealed in it; true: the writer has it. */
 bool seal_open_value(const struct seal *seal, struct assent_bytes ns, struct assent_bytes bytes,
                      struct codec_writer *w);
 

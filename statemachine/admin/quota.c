@@ -61,6 +61,16 @@ static bool load_quota(struct store_txn *store, struct assent_bytes ns, struct q
     return true;
 }
 
+bool quota_has_any(struct store_txn *store)
+{
+    struct store_cursor cursor;
+    struct assent_bytes key;
+    store_cursor_open_prefix(&cursor, store, STORE_META, bytes_of(QUOTA_PREFIX));
+    const bool found = store_cursor_seek(&cursor, bytes_of(QUOTA_PREFIX), &key, NULL);
+    store_cursor_close(&cursor);
+    return found;
+}
+
 static uint64_t count_open_transactions(struct store_txn *store, struct assent_bytes ns)
 {
     uint64_t n = 0;
@@ -204,7 +214,7 @@ int quota_run_command(struct apply *a, apply_fn function)
 {
     const struct assent_bytes ns = a->command->session.ns, owner = find_owner(ns, a->command->type);
     const enum demand demand = a->level >= LEVEL_USAGE ? classify_command(a) : DEMAND_NONE;
-    int rv = check_command(a, demand);
+    int rv = a->sm->has_quotas ? check_command(a, demand) : ASSENT_OK;
     if (rv == ASSENT_OK)
         rv = function(a);
     if (rv != ASSENT_OK || demand < DEMAND_DATA)
@@ -239,7 +249,7 @@ int sm_check_quota(struct sm *sm, struct assent_bytes bytes, int64_t now_us, cha
     struct command command;
     struct quota q;
     struct apply a;
-    if (classify_type(command_type(bytes)) < DEMAND_DATA)
+    if (!sm->has_quotas || classify_type(command_type(bytes)) < DEMAND_DATA)
         return ASSENT_OK;
     const bool shared = command_needs(bytes, false, &ns).reach == REACH_CLUSTER;
     if (ns.size > NAMESPACE_BYTES_MAX ||
@@ -335,6 +345,7 @@ int quota_put(struct apply *a)
     if (arg_present(a->command, QUOTA_PUT_STORED_BYTES))
         q.bytes_when_set = usage_is_complete(a->txn) ? usage_get(a->txn, ns, 0).held[USAGE_BYTES] : INT64_MAX;
     row_put_u64(&w, q.bytes_when_set);
+    a->sm->has_quotas |= any;
     if (any)
         store_put(a->txn, STORE_META, make_key(&k, QUOTA_PREFIX, ns), row_written(&w));
     else

@@ -4,6 +4,7 @@
 
 #include "statemachine/shared/apply.h"
 
+bool quota_has_any(struct store_txn *store);
 /* Run the command's function, unless a quota refuses the command. */
 int quota_run_command(struct apply *a, apply_fn function);
 /* Has the command's namespace reached its quota of stored bytes? */

@@ -97,6 +97,7 @@ static void load(struct sm *sm)
     sm->names = names_load(read);
     sm->marking = doubt_is_marking(read);
     sm->has_moves = move_has_any(read, UINT32_MAX);
+    sm->has_quotas = quota_has_any(read);
     wall_load(&sm->wall, read);
     usage_load(&sm->usage, read);
     timers_forget(&sm->timers);

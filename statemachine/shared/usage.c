@@ -1,6 +1,7 @@
 /* Charges rows to their owners, and counts those that are older than the charging. */
 #include "statemachine/shared/usage.h"
 
+#include <stddef.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -51,9 +52,9 @@ static const struct {
 struct usage_change {
     bool login;
     uint32_t owner_size;
-    uint8_t owner[ASSENT_NAME_BYTES_MAX];
     int64_t held[USAGE_KIND_NR];
     uint64_t requests;
+    uint8_t owner[ASSENT_NAME_BYTES_MAX]; /* last, because it is not cleared */
 };
 
 static const char cursor_key[] = "usage";
@@ -158,7 +159,9 @@ static struct usage_change *find_change(bool login, struct assent_bytes owner)
     }
     struct usage_change *c = &l->changes[l->n++];
     assert(owner.size <= sizeof c->owner);
-    *c = (struct usage_change){.login = login, .owner_size = (uint32_t)owner.size};
+    memset(c, 0, offsetof(struct usage_change, owner));
+    c->login = login;
+    c->owner_size = (uint32_t)owner.size;
     if (owner.size > 0)
         memcpy(c->owner, owner.base, owner.size);
     return c;

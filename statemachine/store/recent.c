@@ -22,6 +22,7 @@ struct recent {
     struct cache *cache;
     uint64_t bytes;
     struct recent_tree tables[STORE_TABLE_NR];
+    struct recent_row *last[STORE_TABLE_NR]; /* found by the last search; a row is often read, then put */
 };
 
 /* No key is empty, and the first byte often decides. */
@@ -34,8 +35,13 @@ RB_GENERATE_INTERNAL(recent_tree, recent_row, tree, compare_rows, __attribute__(
 
 static struct recent_row *find_row(struct recent *recent, enum store_table table, struct assent_bytes key)
 {
-    struct recent_row probe = {.key = key};
-    return RB_FIND(recent_tree, &recent->tables[table], &probe);
+    struct recent_row **last = &recent->last[table];
+    if (*last == NULL || !bytes_equal((*last)->key, key)) {
+        struct recent_row probe;
+        probe.key = key;
+        *last = RB_FIND(recent_tree, &recent->tables[table], &probe);
+    }
+    return *last;
 }
 
 static const struct recent_row *seek_row(struct recent_tree *tree, struct assent_bytes from, bool forward)
@@ -67,6 +73,7 @@ static struct recent_row *copy_row(struct recent *recent, const struct recent_ro
 static void drop_row(struct recent *recent, enum store_table table, struct recent_row *row)
 {
     recent->bytes -= sizeof *row + row->key.size + row->value.size;
+    recent->last[table] = NULL;
     RB_REMOVE(recent_tree, &recent->tables[table], row);
     free(row);
 }

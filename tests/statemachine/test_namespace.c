@@ -424,6 +424,8 @@ static void apply_refuses_new_work_and_stores_no_useless_key(void **state)
     assert_int_equal(sm_run(h, COMMAND_TXN_BEGIN, "{}"), ASSENT_QUOTA_EXCEEDED);
     h->session.kind = SESSION_NONE;
     assert_int_equal(count_stored_bytes(h, "red"), before);
+    sm_reincarnate(h);
+    assert_int_equal(sm_run(h, COMMAND_TXN_BEGIN, "{}"), ASSENT_QUOTA_EXCEEDED);
     ok(h, COMMAND_QUOTA_REMOVE, "{}");
     assert_int_equal(sm_run(h, COMMAND_QUOTA_REMOVE, "{}"), ASSENT_NOT_FOUND);
     ok(h, COMMAND_TXN_BEGIN, "{}");

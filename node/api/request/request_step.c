@@ -49,7 +49,7 @@ void request_open_result(const struct request *r, struct assent_bytes bytes, str
                          const struct codec_node *data)
 {
     mask_tree(arena, data);
-    if (r->kind == ROUTE_LEADER || memmem(bytes.base, bytes.size, SEAL_MARK, sizeof SEAL_MARK - 1) == NULL)
+    if (r->kind == ROUTE_LEADER || !seal_has_mark(bytes))
         return;
     const struct request_reader reader = request_make_reader(
         r->node, &r->principal, (struct assent_bytes){r->bytes, r->bytes_size}, r->kind == ROUTE_QUERY);

@@ -144,13 +144,13 @@ int outbox_order_propose(struct node *node, struct raftlog_propose *req, struct 
                          raftlog_propose_cb cb)
 {
     const uint32_t type = command_type(command);
-    char key[ASSENT_NAME_BYTES_MAX + 1] = "";
-    struct sm_outbox stored = {.cluster = 0}, former;
     if ((type != COMMAND_MESSAGE_PREPARE && type != COMMAND_MESSAGE_REQUEUE) ||
         node->role != RAFTLOG_LEADER || node->relay->closed)
         return outbox_removal_propose(node, req, command, cb);
     if (!node->ready) /* its state may lack the outbox */
         return ASSENT_NO_LEADER;
+    char key[ASSENT_NAME_BYTES_MAX + 1] = "";
+    struct sm_outbox stored = {.cluster = 0}, former;
     if (!sm_outbox_find_overtaken(node->sm, command, &stored, key))
         return outbox_removal_propose(node, req, command, cb);
     const bool is_expected = stored.owner[0] != 0 || sm_outbox_load(node->sm, bytes_of(stored.ns),

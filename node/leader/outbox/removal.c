@@ -85,12 +85,12 @@ static void on_released(void *data, const struct databases_answer *answer)
 int outbox_removal_propose(struct node *node, struct raftlog_propose *req, struct assent_bytes command,
                            raftlog_propose_cb cb)
 {
-    struct sm_outbox stored = {.cluster = 0};
     if (command_type(command) != COMMAND_RESOURCE_REMOVE || node->role != RAFTLOG_LEADER ||
         node->relay->closed)
         return commit_check_propose(node, req, command, cb);
     if (!node->ready) /* its state may lack the outbox */
         return ASSENT_NO_LEADER;
+    struct sm_outbox stored = {.cluster = 0};
     if (!sm_outbox_next_removed(node->sm, command, &stored))
         return commit_check_propose(node, req, command, cb);
     struct removal *removal = malloc(sizeof *removal + command.size);
