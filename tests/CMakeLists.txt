@@ -42,13 +42,14 @@ function(assent_test_cost seconds)
     endforeach()
 endfunction()
 
-# Run the program of test `original` once more, with MySQL in place of MariaDB.
+# Run the program of test `original` once more, with MySQL in place of MariaDB, in the second pass.
 function(assent_test_on_mysql name original)
     add_test(NAME ${name} COMMAND ${original} mysql)
     foreach(property TIMEOUT LABELS SKIP_RETURN_CODE ENVIRONMENT)
         get_test_property(${original} ${property} value)
         set_tests_properties(${name} PROPERTIES ${property} "${value}")
     endforeach()
+    set_property(TEST ${name} APPEND PROPERTY LABELS integration)
 endfunction()
 
 # The museum: the product's files that have bugs planted in them, with these switched on.

@@ -4,7 +4,8 @@ set_tests_properties(python_environment PROPERTIES TIMEOUT 600 LABELS python FIX
 
 add_test(NAME python_library COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh ${CMAKE_BINARY_DIR} --ignore test_stacks.py
     --ignore test_interruptions.py)
-set_tests_properties(python_library PROPERTIES TIMEOUT 1800 COST 130 LABELS python FIXTURES_REQUIRED python)
+set_tests_properties(python_library PROPERTIES TIMEOUT 2700 COST 900 LABELS "python;integration"
+    FIXTURES_REQUIRED python)
 
 add_test(NAME python_stacks COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh ${CMAKE_BINARY_DIR} test_stacks.py
     test_interruptions.py)
