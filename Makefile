@@ -30,6 +30,7 @@ KILL ?= yes
 OPTIONS ?=
 DTM ?=
 THAN ?=
+PARTS ?=
 IMAGE ?= assent
 VERSION = $(shell sed -n 's/.* ASSENT_VERSION "\(.*\)"/\1/p' common/version.h)
 RELEASE := build/release
@@ -122,7 +123,7 @@ test: build-dev ## run the tests that need only a compiler, Python and database 
 	  printf '\n== the tests of threads with the thread sanitizer\n'; cat build/thread/results.txt; \
 	  $(call summarize,dev thread); exit $$status
 
-test-integration: build-dev ## run the other tests: Java, Seata's and DTM's clients, browser, broker, Prometheus, earlier releases
+test-integration: build-dev ## run the other tests: the Java and Python libraries, MySQL, Seata's and DTM's clients, browser, broker, Prometheus, earlier releases
 	@deploy/setup.sh integration
 	$(call say,"running the integration tests")
 	@status=0; $(call run_tests,dev) -L integration || status=1; $(call summarize,dev); exit $$status
@@ -141,7 +142,14 @@ test-brokers: build ## deliver to three Kafka brokers that fail in turn, with cl
 test-thread: build-thread ## run the tests labelled `threads` with TSan
 	@status=0; $(call run_tests,thread) -L threads || status=1; $(call summarize,thread); exit $$status
 
-bench: build ## measure the figures of docs/reference/performance.md (minutes, on an idle machine)
+.PHONY: figures
+figures: ## measure all figures of docs/reference/performance.md (90 minutes on an idle machine; PARTS=sustained; DTM_SERVER=/path/to/dtm)
+	@deploy/setup.sh build guard test integration
+	@$(call preset,release)
+	@$(call progress,release) assentd assentctl assent-demo assent-bench failover-probe
+	@tests/bench/figures.py $(RELEASE) $(PARTS)
+
+bench: build ## measure short loads against their targets (minutes, on an idle machine)
 	@$(RELEASE)/tests/bench/assent-bench all
 
 bench-peers: build ## run the same load on assent, etcd (if installed) and a DTM server that you started (DTM=127.0.0.1:36789,PID,...)

@@ -14,20 +14,11 @@
 #define OUTAGE_S_MAX  60
 #define CPU_WINDOW_S  50
 #define LOOKUP_LOAD_S 10 /* of real sagas, if no other part has left an archive */
-#define ROWS_MAX      96
+#define ROWS_MAX      128
 #define NO_TARGET     NAN
 #define AVERAGE_RATE  1200 /* up to which the latency has a stricter target */
 
-enum part {
-    PART_LOAD,
-    PART_CPU,
-    PART_LOOKUPS,
-    PART_STATE,
-    PART_HISTORY,
-    PART_EVENTS,
-    PART_OVERLOAD,
-    PART_NR
-};
+enum part { PART_LOAD, PART_CPU, PART_LOOKUPS, PART_STATE, PART_HISTORY, PART_EVENTS, PART_NR };
 
 /* ---- the table ---- */
 
@@ -255,12 +246,15 @@ static void measure_lookups(struct bench_cluster *c, uint64_t sagas, uint64_t wa
     add_row("lookups that failed", (double)(by_xid.errors + by_key.errors), "", 0);
 }
 
-/* ---- history, overload, events ---- */
+/* ---- history, events ---- */
 
-static void add_rate_rows(const char *what, struct steady_rate rate)
+static void add_rate_rows(const char *what, struct steady_rate rate, double p99_ms_max)
 {
     add_row(what, rate.per_second, "/s", NO_TARGET);
-    add_row("  p99", rate.p99_ms, "ms", NO_TARGET);
+    add_row("  p50", rate.p50_ms, "ms", NO_TARGET);
+    add_row("  p99", rate.p99_ms, "ms", p99_ms_max);
+    add_row("  each: leader CPU", rate.leader_us, "us", NO_TARGET);
+    add_row("  each: follower CPU", rate.follower_us, "us", NO_TARGET);
     add_row("  memory without mapped files, peak", rate.memory_bytes / 1e6, "MB", 400);
 }
 
@@ -271,34 +265,39 @@ static void add_written_rows(struct steady_written from, struct steady_written t
     add_row("  for the state and snapshots", (bytes - log_bytes) / sagas, "bytes", 6000);
 }
 
+static void add_turn_rows(const char *what, struct steady_turns turns, double cpu_ratio_max)
+{
+    add_row(what, turns.per_second[1], "/s", NO_TARGET);
+    add_row("  per saga: CPU of its nodes", turns.cpu_us[1], "us", NO_TARGET);
+    add_row("  the full cluster in the turns between", turns.per_second[0], "/s", NO_TARGET);
+    add_row("  per saga: CPU of the full cluster", turns.cpu_us[0], "us", NO_TARGET);
+    add_row("  CPU of the full cluster against it", turns.cpu_us[0] / turns.cpu_us[1], "times",
+            cpu_ratio_max);
+}
+
 static void measure_history(const struct bench_options *o)
 {
     struct steady_history h;
     steady_measure_history(o, &h);
-    add_rate_rows("closed loop on an empty state", h.empty);
-    add_rate_rows("closed loop while it fills", h.filling);
+    add_rate_rows("that rate offered: completed", h.peak, 100);
     add_row("sagas stored", h.stored, "", NO_TARGET);
     add_row("  each: files of the state", h.file_bytes / h.stored, "bytes", 1600);
     add_written_rows((struct steady_written){0, 0}, h.written, h.stored);
-    add_row("SIGKILL of all nodes to the next write", h.restart_s, "s", 2);
-    add_rate_rows("closed loop then, with a cold page cache", h.cold);
-    add_rate_rows("closed loop on an empty state again", h.empty_again);
-    add_row("rate lost against both empty states",
-            100 * (1 - 2 * h.cold.per_second / (h.empty.per_second + h.empty_again.per_second)), "%", 10);
-}
-
-static void measure_overload(const struct bench_options *o)
-{
-    const struct steady_overload r = steady_measure_overload(o);
-    add_rate_rows("512 clients that wait for their sagas", r.saturated);
-    add_row("  requests that failed", r.saturated.failed, "", 0);
-    add_rate_rows("twice that rate offered: accepted", r.accepted);
-    add_row("  requests refused", r.accepted.failed, "", NO_TARGET);
-    add_row("  sagas completed", r.completed_per_second, "/s", NO_TARGET);
+    if (o->than != NULL)
+        add_turn_rows("the other build, as full", h.than, 0.65);
+    add_turn_rows("an empty cluster", h.empty, 1.15);
+    add_rate_rows("a third of the first rate offered", h.average, 50);
+    add_rate_rows("512 clients that wait for their sagas", h.saturated, NO_TARGET);
+    add_row("  requests that failed", h.saturated.failed, "", 0);
+    add_rate_rows("twice their rate offered: accepted", h.overloaded, NO_TARGET);
+    add_row("  requests refused", h.overloaded.failed, "", NO_TARGET);
+    add_row("  sagas completed", h.completed_per_second, "/s", NO_TARGET);
     add_row("  rate lost against the waiting clients",
-            100 * (1 - r.completed_per_second / r.saturated.per_second), "%", 10);
-    add_row("  sagas open at the end", r.open, "", NO_TARGET);
-    add_row("  elections", r.elections, "", 0);
+            100 * (1 - h.completed_per_second / h.saturated.per_second), "%", 10);
+    add_row("  sagas open at the end", h.open, "", NO_TARGET);
+    add_row("  elections", h.elections, "", 0);
+    add_row("SIGKILL of all nodes to the next write", h.restart_s, "s", 2);
+    add_rate_rows("closed loop then, with a cold page cache", h.cold, NO_TARGET);
 }
 
 /* ---- state ---- */
@@ -327,8 +326,7 @@ static void measure_state(const struct bench_options *o)
 
 static void parse_parts(const char *list, bool parts[PART_NR])
 {
-    static const char *const names[PART_NR] = {"load",    "cpu",    "lookups", "state",
-                                               "history", "events", "overload"};
+    static const char *const names[PART_NR] = {"load", "cpu", "lookups", "state", "history", "events"};
     for (int i = 0; i < PART_NR; i++)
         parts[i] = list == NULL && i < PART_STATE;
     while (list != NULL) {
@@ -336,9 +334,11 @@ static void parse_parts(const char *list, bool parts[PART_NR])
         int i = 0;
         while (i < PART_NR && (strlen(names[i]) != size || strncmp(names[i], list, size) != 0))
             i++;
+        if (size == strlen("overload") && strncmp("overload", list, size) == 0) /* one of its loads */
+            i = PART_HISTORY;
         if (i == PART_NR)
-            bench_die("--part takes load, cpu, lookups, state, history, events and overload, not '%.*s'",
-                      (int)size, list);
+            bench_die("--part takes load, cpu, lookups, state, history and events, not '%.*s'", (int)size,
+                      list);
         parts[i] = true;
         list = list[size] == ',' ? list + size + 1 : NULL;
     }
@@ -359,8 +359,8 @@ static void check_disk_space(const struct bench_options *o, const bool parts[PAR
     const double state_bytes =
         o->rate * (MIN(o->seconds, o->retention_seconds) * 2 * (500.0 + o->payload_bytes) + o->seconds * 500);
     const double without_archive = parts[PART_STATE] ? BENCH_NODES * (1.5 * state_bytes + 1e8) : 0;
-    const bool fills = parts[PART_HISTORY] || parts[PART_OVERLOAD];
-    const double history_bytes = fills ? o->transactions * (1000 + 1.5 * o->payload_bytes) : 0;
+    const double full_clusters = !parts[PART_HISTORY] ? 0 : o->than != NULL ? 2 : 1;
+    const double history_bytes = full_clusters * o->transactions * (1000 + 1.5 * o->payload_bytes);
     const double needed = MAX(MAX(with_archive, without_archive), BENCH_NODES * history_bytes);
     struct statvfs disk;
     if (statvfs(dir, &disk) != 0)
@@ -378,8 +378,8 @@ static void measure_with_archive(const struct bench_options *o, const bool parts
     const double baseline_us = parts[PART_CPU] ? measure_baseline(o, w) : 0;
     struct steady_run run = {.seconds = seconds, .archive = true};
     if (parts[PART_LOAD]) {
-        run.outage_from_s = seconds / 5;
-        run.outage_to_s = run.outage_from_s + MIN(OUTAGE_S_MAX, seconds / 10);
+        run.outage_from_s = seconds / 10;
+        run.outage_to_s = run.outage_from_s + MIN(OUTAGE_S_MAX, seconds / 5);
     }
     struct bench_cluster *c = steady_run_execute(o, &run);
     const bool serves_cpu = !parts[PART_LOAD] || covers_window(&run, w);
@@ -433,9 +433,7 @@ bool bench_steady(const struct bench_options *options)
         measure_state(o);
     if (parts[PART_HISTORY])
         measure_history(o);
-    if (parts[PART_OVERLOAD])
-        measure_overload(o);
     if (parts[PART_EVENTS])
-        add_rate_rows("timestamp events with keys", steady_measure_events(o));
+        add_rate_rows("timestamp events with keys", steady_measure_events(o), NO_TARGET);
     return !table.missed;
 }

@@ -99,30 +99,34 @@ void steady_run_free(struct steady_run *run);
 /* Print a line of progress to standard error. */
 void steady_report_progress(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* ---- closed loops ---- */
+/* ---- a state that grows ---- */
 
 struct steady_rate {
-    double per_second, p99_ms;
-    double memory_bytes; /* the most of any node, without mapped files */
-    double failed;       /* requests */
+    double per_second, p50_ms, p99_ms;
+    double memory_bytes;           /* the most of any node, without mapped files */
+    double failed;                 /* requests */
+    double leader_us, follower_us; /* CPU time for each request that was acknowledged */
 };
 struct steady_rate steady_measure_events(const struct bench_options *o);
 
-/* One cluster from empty to o->transactions stored sagas, then killed, then with an empty page cache.  A
- * second empty cluster shows how much the machine's speed has drifted meanwhile. */
+/* Two saturated clusters that take turns: the one under test, then the other. */
+struct steady_turns {
+    double per_second[2], cpu_us[2]; /* CPU time of all nodes for each saga */
+};
+
+/* The loads that one cluster gets, in their order. */
 struct steady_history {
-    struct steady_rate empty, filling, cold, empty_again;
+    struct steady_rate peak;   /* o->rate for o->seconds */
+    double stored, file_bytes; /* once it has filled to o->transactions */
     struct steady_written written;
-    double stored, file_bytes, restart_s;
+    struct steady_turns than, empty; /* against o->than with as many sagas, and against a new cluster */
+    struct steady_rate average;      /* a third of o->rate */
+    struct steady_rate saturated;    /* many waiting clients, for half of o->seconds */
+    struct steady_rate overloaded;   /* twice their rate from clients that do not wait */
+    double completed_per_second, open, elections; /* during the overload; `open`: sagas at its end */
+    double restart_s;                             /* after SIGKILL of all nodes */
+    struct steady_rate cold;                      /* saturated, with an empty page cache */
 };
 void steady_measure_history(const struct bench_options *o, struct steady_history *out);
-
-/* One cluster with o->transactions stored sagas: first many clients that wait for their sagas, then twice
- * their rate from clients that do not. */
-struct steady_overload {
-    struct steady_rate saturated, accepted;
-    double completed_per_second, open, elections; /* of the second run; `open`: sagas at its end */
-};
-struct steady_overload steady_measure_overload(const struct bench_options *o);
 
 #endif /* TESTS_ASSENT_BENCH_STEADY_H */

@@ -1,15 +1,16 @@
-/* The parts of `assent-bench steady` that run as fast as the cluster responds. */
+/* The parts of `assent-bench steady` that saturate a cluster. */
 #include "assent_bench_steady.h"
 
 #include <fcntl.h>
 #include <ftw.h>
+#include <inttypes.h>
 #include <math.h>
 #include <sys/param.h>
 #include <unistd.h>
 
 #define POLL_MS           50
 #define PROGRESS_S        30
-#define WINDOW_S          60 /* of a rate that is compared */
+#define ROUNDS            4
 #define COUNT_MAX         (UINT64_C(1) << 40)
 #define START_MS          600000
 #define CLIENTS_SATURATED 512
@@ -30,20 +31,31 @@ static double read_largest_memory(const struct bench_cluster *c)
     return (double)largest;
 }
 
-static const char *find_leader_address(struct bench_cluster *c)
+static double read_cpu_us(const struct bench_cluster *c)
+{
+    double us = 0;
+    for (int i = 0; i < BENCH_NODES; i++)
+        us += bench_used_us(c->cluster.nodes[i].pid);
+    return us;
+}
+
+static int find_leader(struct bench_cluster *c)
 {
     const int leader = bench_cluster_leader(c, START_MS);
     if (leader < 0)
         bench_die("there is no leader");
-    return c->nodes[leader].http.text;
+    return leader;
 }
 
 /* Run until options->count requests are acknowledged, or for `seconds`.  Advances options->first. */
-static struct steady_rate run_closed_loop(struct bench_cluster *c, struct steady_load_options *options,
-                                          double seconds)
+static struct steady_rate run_load(struct bench_cluster *c, struct steady_load_options *options,
+                                   double seconds)
 {
     struct steady_rate result = {.memory_bytes = read_largest_memory(c)};
-    options->address = find_leader_address(c);
+    const int leader = find_leader(c);
+    const pid_t leader_pid = c->cluster.nodes[leader].pid;
+    const double all_us = read_cpu_us(c), leader_us = bench_used_us(leader_pid);
+    options->address = c->nodes[leader].http.text;
     const uint64_t start_ns = bench_now();
     struct steady_load *load = steady_load_start(options);
     double reported_s = 0, reported = 0;
@@ -61,8 +73,12 @@ static struct steady_rate run_closed_loop(struct bench_cluster *c, struct steady
         reported = done;
     }
     result.per_second = (double)load->acknowledged / measure_seconds_since(start_ns);
+    result.p50_ms = (double)histogram_at(&load->all, 0.5) / 1e6;
     result.p99_ms = (double)histogram_at(&load->all, 0.99) / 1e6;
     result.failed = (double)load->retries;
+    const double done = MAX(1, (double)load->acknowledged);
+    result.leader_us = (bench_used_us(leader_pid) - leader_us) / done;
+    result.follower_us = ((read_cpu_us(c) - all_us) / done - result.leader_us) / (BENCH_NODES - 1);
     options->first += load->acknowledged + (options->detached ? load->retries : 0);
     steady_load_free(load);
     return result;
@@ -73,7 +89,7 @@ struct steady_rate steady_measure_events(const struct bench_options *o)
     struct bench_cluster *c = bench_cluster_start(o);
     struct steady_load_options load = {
         .count = COUNT_MAX, .payload_bytes = o->payload_bytes, .keys = true, .events = true};
-    const struct steady_rate result = run_closed_loop(c, &load, o->seconds);
+    const struct steady_rate result = run_load(c, &load, o->seconds);
     bench_cluster_stop(c);
     return result;
 }
@@ -104,63 +120,108 @@ static int evict_file(const char *path, const struct stat *info, int type, struc
     return 0;
 }
 
-void steady_measure_history(const struct bench_options *o, struct steady_history *out)
-{
-    const double window_s = MIN(o->seconds, WINDOW_S);
-    struct participant *p = participant_new();
-    participant_up(p);
-    struct steady_load_options load = {.participant = participant_address(p),
-                                       .count = COUNT_MAX,
-                                       .payload_bytes = o->payload_bytes,
-                                       .keys = true};
-    struct bench_cluster *c = bench_cluster_start(o);
-    out->empty = run_closed_loop(c, &load, window_s);
-    load.count = MAX(o->transactions, load.first + 1) - load.first;
-    out->filling = run_closed_loop(c, &load, INFINITY);
-    out->stored = (double)load.first;
-    out->file_bytes = bench_find_metric(bench_fetch_metrics(find_leader_address(c)), "assent_state_bytes");
-    out->written = steady_read_written(c);
-    out->restart_s = restart_all_nodes(c);
-    (void)nftw(c->cluster.dir, evict_file, 8, FTW_PHYS);
-    load.count = COUNT_MAX;
-    out->cold = run_closed_loop(c, &load, window_s);
-    bench_cluster_stop(c);
-    c = bench_cluster_start(o);
-    out->empty_again = run_closed_loop(c, &load, window_s);
-    bench_cluster_stop(c);
-    participant_free(p);
-}
-
 static double read_leader_metric(struct bench_cluster *c, const char *name)
 {
-    return bench_find_metric(bench_fetch_metrics(find_leader_address(c)), name);
+    return bench_read_metric(c->nodes[find_leader(c)].http.text, name);
 }
 
-struct steady_overload steady_measure_overload(const struct bench_options *o)
+static void fill_cluster(struct bench_cluster *c, struct steady_load_options *load, uint64_t stored)
 {
-    struct steady_overload out;
+    if (load->first >= stored)
+        return;
+    steady_report_progress("filling a cluster to %" PRIu64 " sagas", stored);
+    load->count = stored - load->first;
+    (void)run_load(c, load, INFINITY);
+    load->count = COUNT_MAX;
+}
+
+static struct steady_rate offer_rate(struct bench_cluster *c, struct steady_load_options *load, double rate,
+                                     double seconds)
+{
+    load->rate = (uint32_t)MAX(1, rate);
+    steady_report_progress("offering %u sagas/s for %g s", load->rate, seconds);
+    const struct steady_rate result = run_load(c, load, seconds);
+    load->rate = 0;
+    return result;
+}
+
+static void measure_overload(struct bench_cluster *c, struct steady_load_options *load, double seconds,
+                             struct steady_history *out)
+{
+    steady_report_progress("%d waiting clients for %g s", CLIENTS_SATURATED, seconds);
+    load->clients = CLIENTS_SATURATED;
+    out->saturated = run_load(c, load, seconds);
+    load->clients = 0;
+    const double stored = (double)load->first, term = read_leader_metric(c, "assent_raft_term");
+    const uint64_t start_ns = bench_now();
+    load->detached = true;
+    out->overloaded = offer_rate(c, load, 2 * out->saturated.per_second, seconds);
+    load->detached = false;
+    const double completed = read_leader_metric(c, STEADY_STORED_METRIC) - stored;
+    out->completed_per_second = completed / measure_seconds_since(start_ns);
+    out->open = MAX(0, (double)load->first - stored - out->overloaded.failed - completed);
+    out->elections = read_leader_metric(c, "assent_raft_term") - term;
+}
+
+/* The first round warms the caches.  A pause before and after the others lets compactions end, so that they
+ * are charged to the sagas that caused them.  Stops `other`. */
+static struct steady_turns take_turns(struct bench_cluster *c, struct steady_load_options *load,
+                                      struct bench_cluster *other, struct steady_load_options other_load,
+                                      double turn_s)
+{
+    struct bench_cluster *const clusters[2] = {c, other};
+    struct steady_load_options *const loads[2] = {load, &other_load};
+    struct steady_turns result = {{0, 0}, {0, 0}};
+    double sagas[2];
+    steady_report_progress("two clusters take turns of %g s", turn_s);
+    for (int i = 0; i < 2; i++)
+        (void)run_load(clusters[i], loads[i], turn_s);
+    bench_sleep_ms((uint32_t)(turn_s * 1000));
+    for (int i = 0; i < 2; i++) {
+        sagas[i] = (double)loads[i]->first;
+        result.cpu_us[i] = read_cpu_us(clusters[i]);
+    }
+    for (int turn = 0; turn < 2 * ROUNDS; turn++)
+        result.per_second[turn % 2] +=
+            run_load(clusters[turn % 2], loads[turn % 2], turn_s).per_second / ROUNDS;
+    bench_sleep_ms((uint32_t)(turn_s * 1000));
+    for (int i = 0; i < 2; i++)
+        result.cpu_us[i] =
+            (read_cpu_us(clusters[i]) - result.cpu_us[i]) / ((double)loads[i]->first - sagas[i]);
+    bench_cluster_stop(other);
+    return result;
+}
+
+void steady_measure_history(const struct bench_options *o, struct steady_history *out)
+{
+    static struct bench_options other; /* a cluster keeps a pointer to its options */
     struct participant *p = participant_new();
     participant_up(p);
-    struct steady_load_options load = {.participant = participant_address(p),
-                                       .count = o->transactions,
-                                       .payload_bytes = o->payload_bytes,
-                                       .keys = true};
+    const struct steady_load_options new_load = {.participant = participant_address(p),
+                                                 .count = COUNT_MAX,
+                                                 .payload_bytes = o->payload_bytes,
+                                                 .keys = true};
+    struct steady_load_options load = new_load, other_load = new_load;
+    const double turn_s = o->seconds / 60;
     struct bench_cluster *c = bench_cluster_start(o);
-    (void)run_closed_loop(c, &load, INFINITY);
-    load.count = COUNT_MAX;
-    load.clients = CLIENTS_SATURATED;
-    out.saturated = run_closed_loop(c, &load, o->seconds);
-    const double stored = (double)load.first, term = read_leader_metric(c, "assent_raft_term");
-    const uint64_t start_ns = bench_now();
-    load.clients = 0;
-    load.detached = true;
-    load.rate = (uint32_t)MAX(1, 2 * out.saturated.per_second);
-    out.accepted = run_closed_loop(c, &load, o->seconds);
-    const double completed = read_leader_metric(c, STEADY_STORED_METRIC) - stored;
-    out.completed_per_second = completed / measure_seconds_since(start_ns);
-    out.open = MAX(0, (double)load.first - stored - out.accepted.failed - completed);
-    out.elections = read_leader_metric(c, "assent_raft_term") - term;
+    out->peak = offer_rate(c, &load, o->rate, o->seconds);
+    fill_cluster(c, &load, o->transactions);
+    out->stored = read_leader_metric(c, STEADY_STORED_METRIC);
+    out->file_bytes = read_leader_metric(c, "assent_state_bytes");
+    out->written = steady_read_written(c);
+    if (o->than != NULL) {
+        other = *o;
+        other.assentd = o->than;
+        struct bench_cluster *than = bench_cluster_start(&other);
+        fill_cluster(than, &other_load, o->transactions);
+        out->than = take_turns(c, &load, than, other_load, turn_s);
+    }
+    out->empty = take_turns(c, &load, bench_cluster_start(o), new_load, turn_s);
+    out->average = offer_rate(c, &load, o->rate / 3.0, o->seconds / 5);
+    measure_overload(c, &load, o->seconds / 2, out);
+    out->restart_s = restart_all_nodes(c);
+    (void)nftw(c->cluster.dir, evict_file, 8, FTW_PHYS);
+    out->cold = run_load(c, &load, o->seconds / 20);
     bench_cluster_stop(c);
     participant_free(p);
-    return out;
 }

@@ -111,7 +111,7 @@ struct client {
     int fd; /* -1: not connected */
     bool busy;
     uint64_t saga;
-    uint64_t scheduled_ns, retry_ns; /* retry_ns 0: the request is under way */
+    uint64_t scheduled_ns, submitted_ns, retry_ns; /* retry_ns 0: the request is under way */
     size_t have;
     char response[RESPONSE_BYTES_MAX + 1];
 };
@@ -202,8 +202,8 @@ static void read_response(struct generator *g, struct client *c)
 static void retry_sagas(struct generator *g, uint64_t now)
 {
     for (struct client *c = g->clients; c < g->clients + CLIENTS_OPEN_LOOP; c++) {
-        if (c->busy && now > c->scheduled_ns + PATIENCE_S * 1000000000ull)
-            bench_die("saga %s has not committed %d s after its scheduled time",
+        if (c->busy && now > c->submitted_ns + PATIENCE_S * 1000000000ull)
+            bench_die("saga %s has not committed %d s after its submission",
                       steady_name_saga(g->options.first + c->saga).xid, PATIENCE_S);
         if (c->busy && c->retry_ns != 0 && now >= c->retry_ns)
             submit_saga(g, c);
@@ -234,6 +234,7 @@ static void generate_load(struct generator *g)
             c->busy = true;
             c->saga = submitted++;
             c->scheduled_ns = o->detached ? now : due;
+            c->submitted_ns = now;
             submit_saga(g, c);
         }
         if (now >= retry_ns) {

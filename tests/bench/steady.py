@@ -24,8 +24,8 @@ def main(build):
             done = run_bench(build, folder, *arguments)
             assert done.returncode == 1 and why in done.stderr and not done.stdout, done
 
-        done = run_bench(build, folder, "--part", "load,lookups,state,history,overload,events", "--duration", "2.5",
-                         "--rate", "40", "--transactions", "300")
+        done = run_bench(build, folder, "--part", "load,lookups,state,history,events", "--duration", "2.5",
+                         "--rate", "40", "--transactions", "300", "--than", f"{build}/node/assentd")
         if done.returncode == 77:
             print(done.stderr)
             sys.exit(77)
@@ -34,7 +34,8 @@ def main(build):
         said = done.stdout + done.stderr
         assert measured["sagas stored"] >= 300 and measured["closed loop then, with a cold page cache"] > 0, said
         assert measured["512 clients that wait for their sagas"] > 0, said
-        assert measured["twice that rate offered: accepted"] > 0, said
+        assert measured["twice their rate offered: accepted"] > 0, said
+        assert measured["the other build, as full"] > 0 and measured["an empty cluster"] > 0, said
         assert measured["timestamp events with keys"] > 0, said
         assert measured["sagas acknowledged"] == 100, said
         assert measured["no archive: sagas acknowledged"] == 100, said
