@@ -30,7 +30,7 @@ from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 import assent
 from assent._scope import warn_once
 
-django.conf.settings.configure(ALLOWED_HOSTS=["*"], DATABASES={"default": {}},
+django.conf.settings.configure(ALLOWED_HOSTS=["*"], DATABASES={"default": {}}, SECRET_KEY="test",
                                MIDDLEWARE=["django.middleware.csrf.CsrfViewMiddleware"])
 django.setup()
 # A process has one driver for Django's PostgreSQL backend, which takes psycopg 3 if it can import it.

@@ -245,8 +245,6 @@ def test_a_write_around_the_requests_transaction(caller, service, monkeypatch, c
                         connection.execute(sqlalchemy.insert(Account).values(id=name, balance=0))
                 else:
                     DjangoAccount.objects.using("joined").create(id=name, balance=0)
-        except assent.Error:
-            pass
         finally:
             done.append(name)
 
@@ -264,7 +262,7 @@ def test_a_write_around_the_requests_transaction(caller, service, monkeypatch, c
             caller.credit(0)
             until(lambda: done, "the write has been tried")
         django.core.signals.request_finished.disconnect(write)
-        assert bool(service.server.run("select 1 from account where id = %s", [name])) != bool(is_strict and report)
+        assert service.server.run("select 1 from account where id = %s", [name])
 
 
 @for_services("django-wsgi")

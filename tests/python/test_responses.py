@@ -261,11 +261,11 @@ def test_a_block_whose_writes_were_all_rolled_back_is_reported(participant, capl
                     raise KeyError
         return 200, {}
 
-    for is_strict, report, status in (False, "logged", 200), (True, "", 500):
+    for is_strict in False, True:
         participant.guard = type(participant.guard)(key=None, strict=is_strict)
         participant.begin()
-        with stacks.expect_report(report, "The block still commits", caplog):
-            assert participant.call(plan) == status
+        with stacks.expect_report("logged", "left no write, but counts as done", caplog):
+            assert participant.call(plan) == 200
 
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "fastapi-session-psycopg"])
@@ -278,13 +278,12 @@ def test_a_second_block_of_one_request_is_reported(participant, caplog):
                         await participant.add(handle, 10)
         return 200, {}
 
-    for is_strict, second, report, statuses in [
-            (False, contextlib.nullcontext, "logged", [200, 200]), (True, contextlib.nullcontext, "logged", [500, 500]),
-            (True, assent.outside, "", [200, 200])]:
+    for is_strict, second, report in [(False, contextlib.nullcontext, "logged"), (True, contextlib.nullcontext, "logged"),
+                                      (True, assent.outside, "")]:
         participant.guard = type(participant.guard)(key=None, strict=is_strict)
         participant.begin()
         with stacks.expect_report(report, "enters the guard a second time", caplog):
-            assert ([participant.call(plan) for _ in range(2)], participant.read_stored()) == (statuses, 110)
+            assert ([participant.call(plan) for _ in range(2)], participant.read_stored()) == ([200, 200], 110)
 
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "flask-session-pymysql"])

@@ -228,17 +228,17 @@ def test_a_later_deployment_gets_no_wrong_value(function, stored, expected):
         assert declaration.load_arguments("cancel", stored, True) == expected
 
 
-@pytest.mark.parametrize("kind, is_refused", [
+@pytest.mark.parametrize("kind, is_logged", [
     (int, True), (bool, True), (list[int], True), ("Unknown", True), (None, False), (int | None, False), (typing.Any, False),
     (typing.TypeVar("T"), False), ("Unknown | None", False), (inspect.Signature.empty, False)])
-def test_a_step_returns_none_only_if_its_type_permits_it(sqlite, kind, is_refused):
+def test_a_step_that_returns_none_against_its_type_is_logged(sqlite, caplog, kind, is_logged):
     def reserve(connection) -> kind:
         connection.execute("insert into account values ('a', 0)")
 
     step = assent.Steps(sqlite.connect).saga_step(compensate=undo, require_transaction=False)(reserve)
-    with pytest.raises(assent.Error, match="has returned None") if is_refused else contextlib.nullcontext():
+    with stacks.expect_report("logged" * is_logged, "has returned None", caplog):
         step()
-    assert bool(sqlite.run("select 1 from account")) != is_refused
+    assert sqlite.run("select 1 from account")
 
 
 def test_the_helper_finds_an_effect_that_a_failed_step_leaves(sqlite):

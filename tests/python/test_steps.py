@@ -701,12 +701,10 @@ def test_a_step_that_leaves_no_write(shop, client, caplog):
         with stacks.expect_report(report, "has returned without a write", caplog), client.transaction():
             shop.send((step, amount))
     shop.inside["saga"] = undo_all if shop.is_async else lambda handle: finish(undo_all(handle))
-    with pytest.raises(assent.Error, match="all its writes were rolled back"), client.transaction() as tx:
-        shop.send((shop.saga, 0))
-    shop.check(tx, "ROLLED_BACK", 101)
-    with client.transaction() as tx:
-        shop.send((shop.saga, 1))
-    shop.check(tx, "COMMITTED", 102)
+    for amount, report in (0, "logged"), (1, ""):
+        with stacks.expect_report(report, "all its writes were rolled back", caplog), client.transaction() as tx:
+            shop.send((shop.saga, amount))
+        shop.check(tx, "COMMITTED", 101 + amount)
 
 
 @for_kinds(["fastapi-asyncpg-postgresql", "fastapi-aiomysql-mariadb"])

@@ -13,6 +13,7 @@ from typing import Any
 
 from . import _values
 from ._errors import Error
+from ._scope import warn_once
 
 NAME = re.compile(r"[A-Za-z0-9._-]{1,100}")
 MARK = "_assent_step"  # the attribute of a decorated function that has its declaration
@@ -198,11 +199,11 @@ class Declaration:
             problem = f"a {type(result).__name__}, whose code would run after the commit"
         elif result is False or (isinstance(status, int) and status >= 300):
             problem = f"{'False' if result is False else f'the status {status}'}: to fail, raise an exception"
-        elif result is None and function is self.function and not function.may_return_none():
-            problem = "None, which its declared type excludes: to fail, raise an exception"
         elif isinstance(result, BaseException):
             problem = f"the exception {type(result).__name__}: to fail, raise it"
         else:
+            if result is None and function is self.function and not function.may_return_none():
+                warn_once(f"{function.name} has returned None against its type, but counts as done: to fail, raise")
             return
         raise Error("INVALID", f"{function.name} has returned {problem}")
 

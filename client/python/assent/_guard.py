@@ -106,14 +106,8 @@ async def finish_rows(local: Local, rows: Rows) -> bool:
 
 
 def report_no_write(block: Block, cause: NoWrite) -> None:
-    if cause == "undone":
-        block.suspect(
-            "a guarded block has ended after all its writes were rolled back, and counts as done: raise the error"
-        )
-    elif cause == "failed":
-        warn_once(
-            "a guarded block has caught a database error and written nothing, but counts as done: raise the error"
-        )
+    if cause != "none":
+        warn_once("a guarded block has caught an error and left no write, but counts as done: raise the error")
 
 
 class GuardedBlock:
@@ -376,15 +370,6 @@ class BaseGuard:
         self._keys = [parse_key(one) for one in keys or ()]
         self._table = check_table_name(table)
 
-    def _check_second_block(self, request: Request, handler: Handler | None, call: Call, source: object) -> None:
-        """Without a handler, a test may be repeating the call with the same object."""
-        if request._response.first_blocks.get((self._table, source), self) is not handler:
-            return
-        warn_once(SECOND_BLOCK)
-        if self._is_strict and handler is not None:  # the first has committed, so a repetition would succeed
-            contradicted[self._table, make_scoped_key(call), call.branch] = None
-            raise Error("CONFLICT", SECOND_BLOCK)
-
 
 class AsyncGuard(BaseGuard):
     """`Guard` for asyncio."""
@@ -431,8 +416,10 @@ class AsyncGuard(BaseGuard):
             async with block.run(note_commit, self._is_strict, handler) as verdict:
                 if verdict == "DUPLICATE":  # an earlier call has committed
                     uncommitted.pop(source, None)
-                    if outer is None or not outer.is_deliberate:
-                        self._check_second_block(request, handler, call, source)
+                    # Without a handler, a test may be repeating the call with the same object.
+                    is_second = request._response.first_blocks.get((self._table, source), self) is handler
+                    if is_second and (outer is None or not outer.is_deliberate):
+                        warn_once(SECOND_BLOCK)
                 if verdict not in REFUSALS:
                     opened = local.database.connection if is_connector(connection) else connection
                     yield dataclasses.replace(call, first=verdict == "RUN", connection=opened)

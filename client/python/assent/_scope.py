@@ -334,17 +334,12 @@ class Surroundings(Scope):
         f"another connection, so neither it nor the view sees the other's state: write in the view, {REMEDY}"
     )
 
-    def __init__(self, is_strict: bool = False, message: str = MESSAGE) -> None:
+    def __init__(self, message: str = MESSAGE) -> None:
         super().__init__()
-        self.is_strict, self._message = is_strict, message
+        self._message = message
 
     def is_watching(self) -> bool:
         return self.is_open
-
-    def check_write(self, name: str) -> None:
-        if self.is_strict:
-            self.record_write(name)  # the server may not log an exception that follows the response
-            raise self.fail(self._message.format(name))
 
     def record_write(self, name: str) -> None:
         warn_once(self._message.format(name))

@@ -553,8 +553,8 @@ def report_no_write(declaration: Declaration, work: Work, block: Block, cause: N
     if function is None or (is_step and is_expected):
         return
     if cause == "undone":
-        raise Error("INVALID", f"{function.name} has returned after all its writes were rolled back: raise the error")
-    if is_step:
+        warn_once(f"{function.name} counts as done, although all its writes were rolled back: raise the error")
+    elif is_step:
         warn_once(
             f"the step {declaration.name} has returned without a write, and will still be compensated: to decline, "
             "raise an exception; otherwise give its callback the parameter `result`, or set always_compensate"

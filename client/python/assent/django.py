@@ -72,17 +72,16 @@ def _check_response(request: HttpRequest, response: Any) -> Any:
         response.status_code = 500
         response[REFUSAL_HEADER] = final.REFUSAL
     if "HTTP_ASSENT_TRANSACTION" in request.META:  # close() sends the signal request_finished
-        is_strict = bool(getattr(settings, "ASSENT_STRICT", False))
-        response.close = _watch_surroundings(request, is_strict)(response.close)
+        response.close = _watch_surroundings(request)(response.close)
     return response
 
 
 @contextlib.contextmanager
-def _watch_surroundings(request: HttpRequest, is_strict: bool = False) -> Iterator[None]:
+def _watch_surroundings(request: HttpRequest) -> Iterator[None]:
     if "HTTP_ASSENT_TRANSACTION" not in request.META:
         yield
         return
-    with contextlib.closing(Surroundings(is_strict)) as scope, enter_scope(scope):
+    with contextlib.closing(Surroundings()) as scope, enter_scope(scope):
         yield
 
 
