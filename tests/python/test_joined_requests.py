@@ -5,6 +5,7 @@ import contextlib
 import functools
 import secrets
 import threading
+import types
 import zlib
 
 import django.conf
@@ -35,6 +36,7 @@ from assent import _joined, _scope, _unseen_writes
 from assent._blocking import run
 
 caller, client, service = test_propagation.caller, test_propagation.client, test_propagation.service
+SEVERAL = "has several local transactions"
 CHALLENGE = {"WWW-Authenticate": 'Digest realm="bank", nonce="1", qop="auth"'}
 
 
@@ -47,6 +49,14 @@ def http(request, service):
         http.trust_env = False
     with http:
         yield http
+
+
+@pytest.fixture
+def settings(monkeypatch):
+    """Those of a strict service."""
+    settings, create = types.SimpleNamespace(policy="warn"), _joined.JoinedRequest.__init__
+    monkeypatch.setattr(_joined.JoinedRequest, "__init__", lambda *given: create(*given[:-2], settings.policy, True))
+    return settings
 
 
 def respond_in_turn(service, *responses):
@@ -167,7 +177,7 @@ def test_connections_of_core_are_part_of_the_request(caller, service, caplog):
                 await resolve(connection.execute(sqlalchemy.insert(Account).values(id=secrets.token_hex(8), balance=0)))
 
     service.then = lambda _: work() if is_async else run(work())
-    with expect_report("logged", "a Connection is used while", caplog), pytest.raises(KeyError), caller.debit():
+    with expect_report("logged", "is used beside a transaction", caplog), pytest.raises(KeyError), caller.debit():
         assert caller.http.post("/hook").status_code == 200
         raise KeyError
     caller.check_rollback()
@@ -177,7 +187,7 @@ def test_connections_of_core_are_part_of_the_request(caller, service, caplog):
 
 
 @for_services("fastapi-psycopg", "django-wsgi")
-def test_a_table_that_an_earlier_request_has_changed(caller, service, monkeypatch, caplog):
+def test_a_table_that_an_earlier_request_has_changed(caller, service, settings, monkeypatch, caplog):
     def execute(_):
         with contextlib.ExitStack() as stack:
             run_sql = (stack.enter_context(service.engine.begin()).exec_driver_sql if service.engine else
@@ -185,13 +195,9 @@ def test_a_table_that_an_earlier_request_has_changed(caller, service, monkeypatc
             with assent.outside() if "declared" in statement else contextlib.nullcontext():
                 run_sql(statement)
 
-    def create(*arguments):
-        original(*arguments[:-2], policy, False)
-
     service.server.run("create table if not exists entry (account_id varchar(64))")
-    service.then, original, insert = execute, _joined.JoinedRequest.__init__, "insert into entry values ('account')"
-    monkeypatch.setattr(_joined.JoinedRequest, "__init__", create)
-    for first, second, policy, is_indirect, report in [
+    service.then, insert = execute, "insert into entry values ('account')"
+    for first, second, settings.policy, is_indirect, report in [
             (insert, "select count(*) from entry", "warn", False, "logged"),
             (insert, "delete from entry where account_id is null and 1 = 0", "refuse", False, "refused"),
             (insert, "select count(*) from entry", "allow", False, ""),
@@ -204,7 +210,12 @@ def test_a_table_that_an_earlier_request_has_changed(caller, service, monkeypatc
         with expect_report(report, "does not see that change", caplog), caller.client.transaction(wait=90):
             for statement in first, second:
                 caller.http.post("/hook")
-    name = service.server.name
+    name, statement, settings.policy = service.server.name, insert, "refuse"
+    for is_indirect, report in (False, ""), (True, "logged"):
+        monkeypatch.setitem(_unseen_writes.is_indirect, name, is_indirect)
+        with expect_report(report, "a trigger, view or routine", caplog), caller.client.transaction(wait=90):
+            assert [caller.http.post("/hook").status_code for _ in range(2)] == [200, 200]
+    settings.policy = "warn"
     assert caller.sent[-1].headers["Assent-Written-Tables"].count(f"{zlib.crc32(f'{name}/entry'.encode()):08x}") == 1
     del _unseen_writes.is_indirect[name]
     service.server.run("create or replace view entries as select * from entry")
@@ -369,11 +380,72 @@ def test_a_shared_snapshot_and_an_early_unlock_are_logged(caller, service, caplo
     read, is_mysql = READ.format(caller.account), service.server.name != "postgresql"
     lock = ["select get_lock('a', 1)", "select release_lock('a')"] if is_mysql else [
         "select pg_advisory_lock(1)", "select pg_advisory_unlock(1)"]
-    for transactions, message, report in [([[read, read]], "share one snapshot", ""), ([lock], "releases an advisory", "logged"),
-                                          ([[read], [read]], "share one snapshot", "logged" * is_mysql)]:
+    for transactions, message, report in [([[read, read]], SEVERAL, ""), ([lock], "releases an advisory", "logged"),
+                                          ([[read], [read]], SEVERAL, "logged" * is_mysql)]:
         run_locally(service, *transactions)
         with expect_report(report, message, caplog), caller.client.transaction():
             caller.http.post("/hook")
+
+
+@for_services(*test_propagation.KINDS)
+def test_a_request_that_writes_is_one_local_transaction(caller, service, settings, no_atomic_requests, caplog):
+    read, update = READ.format(caller.account), UPDATE.format(caller.account)
+    has_snapshot = service.kind == "fastapi-pymysql"  # Django chooses READ COMMITTED
+    for transactions, settings.policy, report in [
+            ([[read, update, read]], "refuse", ""), ([[read], [update]], "warn", "logged"), ([[update], [read]], "allow", ""),
+            ([[update], [read]], "refuse", "refused" if has_snapshot else "logged")]:
+        run_locally(service, *transactions)
+        with expect_report(report, f"POST /hook {SEVERAL}", caplog), caller.client.transaction(wait=90):
+            caller.http.post("/hook")
+    assert service.server.balance(caller.account) == 104 - has_snapshot
+
+
+@for_services("fastapi-psycopg", "fastapi-pymysql", "django-wsgi")
+def test_statements_outside_a_session_or_atomic(caller, service, settings, no_atomic_requests, caplog):
+    def work(alias):
+        with service.engine.connect() if service.engine else connections[alias].cursor() as handle:
+            for sql in statements:
+                if sql != "commit":
+                    (handle.exec_driver_sql if service.engine else handle.execute)(sql.format(caller.account))
+                elif service.engine:
+                    handle.commit()
+
+    service.then = work
+    for statements, report in ([READ, READ, UPDATE, "commit"], ""), ([UPDATE, "commit", READ], "logged"):
+        with expect_report(report, SEVERAL, caplog), caller.client.transaction(wait=90):
+            caller.http.post("/hook")
+    if service.engine:
+        service.engine.update_execution_options(isolation_level="AUTOCOMMIT")
+        settings.policy = "refuse"
+        for statements, report in ([READ, UPDATE], ""), ([UPDATE, READ], "logged"):
+            with expect_report(report, SEVERAL, caplog), caller.client.transaction(wait=90):
+                caller.http.post("/hook")
+
+
+@for_services("fastapi-psycopg", "django-wsgi")
+def test_work_beside_the_transaction_misses_its_writes(caller, service, settings, caplog):
+    def read(_):
+        if service.engine:
+            with service.engine.connect() as connection:
+                connection.exec_driver_sql("select 1")
+        else:
+            with contextlib.closing(connections["joined"].copy()) as other:
+                other.cursor().execute("select 1")
+
+    def read_outside(_):
+        with assent.outside(independent=is_independent):
+            read(None)
+
+    settings.policy = "refuse"
+    for has_written, is_independent, report in (False, False, ""), (True, False, "logged"), (True, True, ""):
+        with expect_report(report, "is used beside a transaction", caplog), caller.client.transaction(wait=90):
+            service.then = read_outside
+            assert (caller.credit() if has_written else caller.http.get("/hook")).status_code == 200
+        with expect_report(report, "is used beside a transaction", caplog), caller.client.transaction(wait=90):
+            service.then = lambda _: None
+            assert (caller.credit() if has_written else caller.http.get("/hook")).status_code == 200
+            with assent.outside(independent=is_independent):
+                assert caller.http.get("/hook").status_code == 200
 
 
 @for_services("fastapi-pymysql")
@@ -444,13 +516,14 @@ def test_hooks_caches_and_routines_that_outlast_a_local_transaction(caller, serv
     service.server.run("create or replace function use_tenant() returns text language sql "
                        "as $$select set_config('search_path', 't2, public', true)$$")
     for service.then, message, report in [
-            (lambda alias: add_hooks(alias, [1]), "a variable of an on_commit() hook", ""),
-            (lambda alias: add_hooks(alias, [1, 2]), "a variable of an on_commit() hook", "logged"),
+            (lambda alias: add_hooks(alias, [1]), SEVERAL, ""),
+            (lambda alias: add_hooks(alias, [1, 2]), SEVERAL, "logged"),
+            (lambda alias: write(alias) or django.db.transaction.on_commit(int, alias), SEVERAL, "logged"),
             (lambda alias: django.db.transaction.on_commit(lambda: write(alias), alias), "after the caller's commit", "logged"),
             (lambda alias: cache.set("seen", 1), "writes to the cache", ""),
             (lambda alias: cache.set("seen", 1) or write(alias), "writes to the cache", "logged"),
-            (lambda alias: call(alias, "select now()"), "a routine has changed", ""),
-            (lambda alias: call(alias, "select use_tenant()"), "a routine has changed", "logged")]:
+            (lambda alias: call(alias, "select use_tenant()"), SEVERAL, ""),
+            (lambda alias: call(alias, "select use_tenant()") or call(alias, "select 1"), SEVERAL, "logged")]:
         with expect_report(report, message, caplog):
             with caller.client.transaction(wait=90):
                 caller.http.post("/hook")

@@ -44,17 +44,21 @@ def old_node(proxy):
     return proxy
 
 
+def remove_table(client, resource):
+    def remove():
+        with contextlib.suppress(assent.Error):
+            return client.request("POST", f"resource/{resource}/outbox/remove")
+
+    until(remove, "the table is empty")
+
+
 @pytest.fixture(autouse=True)
 def remove_tables(assent_client):
     """Or the node would poll the table of each test until the end."""
-    def remove(resource):
-        with contextlib.suppress(assent.Error):
-            return assent_client.request("POST", f"resource/{resource}/outbox/remove")
-
     yield
     for row in assent_client.request("GET", "outboxes")["outboxes"]:
         if row["namespace"] == assent_client._transport.namespace:
-            until(lambda: remove(row["resource"]), "the table is empty")
+            remove_table(assent_client, row["resource"])
 
 
 class Receiver(list):
@@ -465,6 +469,15 @@ def test_messages_arrive_as_they_were_sent(assent_client, resources, receiver, c
         assert {request.headers["Assent-Key"] for request in receiver.requests} == {"%FF%00"}
         assert receiver.requests[3].headers["Assent-Tombstone"] == "true"
     assert "content_type" in caplog.text
+
+
+def test_a_table_is_created_although_its_view_loses_a_race(assent_client, postgresql):
+    """The view of another session, which commits between two checks, first appears as a type with that name."""
+    register(assent_client, postgresql)
+    table = assent_client.request("POST", "resource/postgresql/outbox/create")["table"]
+    remove_table(assent_client, "postgresql")
+    postgresql.run(f"create type assent_do_not_drop_{table.rpartition('.')[2]} as enum ()")
+    assert assent_client.request("POST", "resource/postgresql/outbox/create")["table"] == table
 
 
 def test_an_account_without_the_privilege_prepares_its_messages(assent_client, resources, receiver, caplog):

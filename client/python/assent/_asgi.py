@@ -99,7 +99,7 @@ class JoinMiddleware:
         key      the secret that the services share; by default ASSENT_PROPAGATION_KEY
         required the paths that refuse a request without a transaction, such as "/credit" or "/stock/**"
         strict   refuse a write by a thread that a joined request has started without its context
-        unseen_writes  "warn", "refuse" or "allow" the use of a table that another request has changed
+        unseen_writes  "warn", "refuse" or "allow" work that may miss a write
         """
         self._unseen_writes = check_policy(unseen_writes)
         self._is_strict = strict
@@ -210,7 +210,7 @@ class JoinMiddleware:
                 raise
             start: Message = next((message for message in messages if "status" in message), {"status": 500})
             location = Headers(raw=list(start.get("headers", ()))).get("location", "")
-            await self._run(joined.finish(start["status"], location))
+            await self._run(joined.finish(start["status"], location, getattr(scope.get("route"), "path", "")))
         except Refused as refusal:
             if not joined.headers:  # the handler's own
                 raise

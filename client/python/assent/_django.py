@@ -11,24 +11,12 @@ from django.db.backends.signals import connection_created
 
 from ._blocking import is_blocking
 from ._database import ENDED, NO_ROLLBACK, DiscardOnInterruption, wrap_connection
-from ._django_hooks import (
-    Usage,
-    blocks,
-    commit_held_blocks,
-    create_server,
-    has_snapshot,
-    identify_database,
-    stop_watching,
-)
+from ._django_hooks import Usage, blocks, commit_held_blocks, create_server, identify_database, stop_watching
 from ._errors import Error, wrap_hook_errors
 from ._local import Local
-from ._scope import current, log, outside, warn_once
+from ._scope import current, log, outside
 
 HELD = "_assent_held"
-REBOUND = (
-    "a variable of an on_commit() hook has changed since its atomic() ended, and in a joined request the hook runs "
-    "only after the caller's commit: bind the value with functools.partial()"
-)
 
 
 class DjangoLocal(Local):
@@ -53,7 +41,13 @@ class DjangoLocal(Local):
         return self.handle.settings_dict["NAME"]
 
     def has_snapshot(self) -> bool:
-        return has_snapshot(self.handle)
+        return self.handle.vendor == "mysql" and self.handle.isolation_level in (None, "repeatable read")
+
+    def is_between_transactions(self) -> bool:
+        return self._usage.is_between_transactions(self.handle)
+
+    def count_early_hooks(self) -> int:
+        return sum(not savepoints for savepoints, _, _ in self.handle.run_on_commit)
 
     def share(self) -> None:
         super().share()
@@ -100,8 +94,6 @@ class DjangoLocal(Local):
 
     def take_hooks(self) -> Callable[[], None] | None:
         hooks, self.handle.run_on_commit = self.handle.run_on_commit, []
-        if any(self._usage.has_changed_closure(hook) for _, hook, _ in hooks):
-            warn_once(REBOUND)
 
         def run_hooks() -> None:
             for _, hook, is_robust in hooks:
@@ -222,7 +214,7 @@ def suspend_transactions(alias: str) -> Iterator[None]:
 
 def open_django(handle: Any) -> Local:
     wrapper = find_wrapper(handle)
-    with outside():  # the statements that set up a connection
+    with outside(independent=True):  # the statements that set up a connection
         wrapper.close_if_health_check_failed()
         wrapper.ensure_connection()
     return DjangoLocal(wrapper)

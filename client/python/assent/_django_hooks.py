@@ -5,7 +5,6 @@
 
 import contextlib
 import functools
-import operator
 import weakref
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -20,11 +19,10 @@ from django.db.utils import ConnectionRouter
 from ._blocking import is_blocking, run
 from ._foreign import SERVERS, Server, Watch, has_written, is_insert, query
 from ._handler import current_handler
-from ._local import enlisted, follow_statement
+from ._local import check_other_connection, enlisted, follow_statement
 from ._local_settings import LocalSettings
-from ._savepoints import Effect, Span, find_scope, parse_savepoints, record_effect
+from ._savepoints import Effect, Span, find_scope, record_effect
 from ._scope import current, find_watching_scope, report_enclosing, warn_once
-from ._unseen_writes import SNAPSHOT
 
 WATCH = "_assent_watch"
 ROLLBACK_CHECKS = "_assent_rollback_checks"
@@ -37,12 +35,6 @@ CHECK_CONSTRAINTS = (
 )
 
 
-def read_closure(hook: object) -> list[object]:
-    with contextlib.suppress(ValueError):  # a variable has no value
-        return [cell.cell_contents for cell in getattr(hook, "__closure__", None) or ()]
-    return []
-
-
 class Usage:
     """What the application has done with the connection of a block."""
 
@@ -52,21 +44,12 @@ class Usage:
     held_depth: int | None = None  # of the savepoints, while the block has ended and waits for the response
     is_shared = False  # it is the branch of a joined request
     settings: LocalSettings | None = None
-    has_begun = False  # a transaction of the application within it
     constraint_checks = 0
     _has_undone_error = False
 
-    def __init__(self) -> None:
-        self._closures: dict[int, tuple[object, list[object]]] = {}  # by the id of a hook, which this keeps alive
-
-    def note_hooks(self, wrapper: Any) -> None:
-        """Without the joined request, the new ones would run now."""
-        for _, hook, _ in wrapper.run_on_commit:
-            if id(hook) not in self._closures:
-                self._closures[id(hook)] = hook, read_closure(hook)
-
-    def has_changed_closure(self, hook: object) -> bool:
-        return id(hook) in self._closures and any(map(operator.is_not, self._closures[id(hook)][1], read_closure(hook)))
+    def is_between_transactions(self, wrapper: Any) -> bool:
+        """The view of a joined request is in no atomic() of its own."""
+        return self.is_shared and wrapper.atomic_blocks[-1:] == [self.atomic]
 
     def is_autocommit_expected(self, wrapper: Any) -> bool:
         """The application then expects an error to undo only its statement or its atomic()."""
@@ -151,24 +134,15 @@ def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **option
         if scope is not None:
             record_effect(scope, Effect("failed statement", "", wrapper))
         raise
+    is_write = wrapper.in_atomic_block and has_written(cursor.cursor, sql)
+    check_other_connection(wrapper.connection, wrapper.vendor, wrapper.settings_dict["NAME"])
     if scope is not None:
-        follow_statement(wrapper, wrapper.connection, lambda: describe_alias(wrapper), sql)
-    if wrapper.in_atomic_block and has_written(cursor.cursor, sql):
+        follow_statement(wrapper, wrapper.connection, lambda: describe_alias(wrapper), sql, is_write)
+    if is_write:
         if wrapper in blocks and scope is not None:
             record_effect(scope, Effect("write", f"a write to {describe_alias(wrapper)}", wrapper))
         vars(wrapper)[HAS_WRITTEN] = True
     return result
-
-
-def has_snapshot(wrapper: Any) -> bool:
-    return wrapper.vendor == "mysql" and wrapper.isolation_level in (None, "repeatable read")
-
-
-def check_snapshot(wrapper: Any, usage: Usage) -> None:
-    """The application begins a transaction in a joined request."""
-    if usage.has_begun and has_snapshot(wrapper) and (scope := find_scope()) is not None and scope.tables is not None:
-        scope.tables.report(SNAPSHOT)
-    usage.has_begun = True
 
 
 def send_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **options: Any) -> Any:
@@ -176,10 +150,8 @@ def send_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **optio
     if usage := blocks.get(wrapper):
         usage.has_statements = True
         usage.recover(wrapper)
-        sql, is_alone = next(iter(args), ""), wrapper.atomic_blocks[-1:] == [usage.atomic] and usage.is_shared
-        if is_alone and not parse_savepoints(sql):
-            check_snapshot(wrapper, usage)
-        if usage.is_autocommit_expected(wrapper) or (is_alone and is_insert(sql)):  # which may find that its row exists
+        may_exist = usage.is_between_transactions(wrapper) and is_insert(next(iter(args), ""))
+        if usage.is_autocommit_expected(wrapper) or may_exist:  # the application may catch that error
             return usage.run_alone(wrapper, lambda: execute(cursor, *args, **options))
         return execute(cursor, *args, **options)
     if current_handler.get():
@@ -287,9 +259,10 @@ def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
     if current_handler.get() and (usage := blocks.get(wrapper)) and usage.is_autocommit_expected(wrapper):
         usage.recover(wrapper)
         atomic.savepoint = True
-    if (usage := blocks.get(wrapper)) and usage.is_shared and wrapper.atomic_blocks[-1] is usage.atomic:
+    if (usage := blocks.get(wrapper)) and usage.is_between_transactions(wrapper):
         usage.recover(wrapper)
-        check_snapshot(wrapper, usage)
+        if local := enlisted.get(id(wrapper.connection)):
+            local.count_transaction()
         if usage.settings is not None:
             usage.settings.forget()
     if all(outer._from_testcase for outer in wrapper.atomic_blocks):
@@ -349,16 +322,8 @@ def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *detai
     finally:
         if rolls_back:
             check()
-        if usage is not None and usage.is_shared and wrapper.atomic_blocks[-1:] == [usage.atomic]:
-            usage.note_hooks(wrapper)
         if local_settings is not None and not wrapper.needs_rollback:
             run(local_settings.restore())
-
-
-def add_hook(original: Callable[..., None], wrapper: Any, *args: Any, **options: Any) -> None:
-    original(wrapper, *args, **options)
-    if (usage := blocks.get(wrapper)) and usage.is_shared and wrapper.atomic_blocks[-1] is usage.atomic:
-        usage.note_hooks(wrapper)
 
 
 def commit(original: Callable[[Any], None], wrapper: Any) -> None:
@@ -411,7 +376,6 @@ replace_method(BaseDatabaseWrapper, "_prepare_cursor", prepare_cursor)
 replace_method(ConnectionRouter, "db_for_write", route_write)
 replace_method(transaction.Atomic, "__enter__", enter_atomic)
 replace_method(transaction.Atomic, "__exit__", exit_atomic)
-replace_method(BaseDatabaseWrapper, "on_commit", add_hook)
 replace_method(BaseDatabaseWrapper, "commit", commit)
 replace_method(BaseDatabaseWrapper, "rollback", roll_back)
 replace_method(BaseDatabaseWrapper, "_close", close)

@@ -33,7 +33,7 @@ from ._propagation import (
 from ._scope import Scope, current, log, warn_once
 from ._transaction import AsyncTransaction, BaseTransaction, Transaction, run_global
 from ._transport import quote
-from ._unseen_writes import TABLES_HEADER, Policy
+from ._unseen_writes import SEVERAL, TABLES_HEADER, Policy
 
 Stack = contextlib.AsyncExitStack[bool | None]
 
@@ -107,8 +107,8 @@ class JoinedRequest:
                         await watch.add(resource, local)
                         local.share()
                     await stack.enter_async_context(watch.start())
-                for _, resource, local in tx._members if self._request.method not in SAFE_METHODS else ():
-                    await tx._tables.inspect(resource, local.database)
+                for _, resource, local in tx._members:
+                    await tx._tables.inspect(resource, local.database, self._request.method not in SAFE_METHODS)
                 tx._tables.policy = self._unseen_writes
                 tx._tables.check_listeners(one for member in tx._members for one in member.local.list_listeners())
                 tx._tables.add_unseen(self._request.headers.get(TABLES_HEADER))
@@ -128,12 +128,18 @@ class JoinedRequest:
             and any(one.kind in ("write", "step", "request") and not one.is_undone for one in scope.effects[-1])
         )
 
-    async def finish(self, status: int, location: str) -> None:
+    async def finish(self, status: int, location: str, route: str) -> None:
         """Vote for a successful response, and roll back for any other.  Raises Refused if the vote fails."""
         assert self.tx is not None
         if not 200 <= status < 300 and not self._has_redirected_after_work(status, location):
             await self.roll_back(UnsuccessfulResponse())
             return
+        for _, resource, local in self.tx._members:
+            shares_snapshot = local.transactions > 1 and local.has_snapshot()
+            is_divided = local.transactions + local.count_early_hooks() > 1
+            if shares_snapshot or (is_divided and (local.has_written or local.has_hooks())):
+                message = SEVERAL.format(f"{self._request.method} {route}", resource)
+                self.tx._tables.report(message, may_refuse=shares_snapshot and not local.is_autocommit)
         if status == 302:
             self.tx._scope.suspect(FOUND)
         if exception := self.tx._scope.exception:

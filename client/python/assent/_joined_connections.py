@@ -13,15 +13,9 @@ from typing import Any
 from sqlalchemy import Connection, Engine
 from sqlalchemy.orm import Session
 
-from ._joined_sessions import Binding, find_binding
-from ._scope import warn_once
+from ._joined_sessions import RESUMES, Binding, find_binding
 from ._sqlalchemy import sessions
 from ._sqlalchemy_internals import LazyConnection
-
-SEPARATE = (
-    "a Connection is used while another session or Connection of its joined request is at work, so it does not see "
-    "the writes of that request: commit the other one first, or use assent.outside()"
-)
 
 
 class JoinedConnection(LazyConnection):
@@ -37,11 +31,7 @@ class JoinedConnection(LazyConnection):
         level = "isolation_level"
         if self.get_execution_options().get(level) != self.engine.get_execution_options().get(level):
             return False
-        if self._binding.is_free(self._shared):
-            return True
-        if self._binding.has_written(self._shared):
-            warn_once(SEPARATE)
-        return False
+        return self._binding.is_free(self._shared)
 
     def _begin_separately(self) -> Any:
         _ = self.connection  # connects, as the listeners of `begin` expect
@@ -61,6 +51,7 @@ class JoinedConnection(LazyConnection):
             is_read = getattr(result, "returns_rows", True) and not {"stream_results", "yield_per"} & used.keys()
             if is_read and self._binding.is_idle(self._session, self._shared):
                 self._session.commit()
+                self._session.info[RESUMES] = True
         return result
 
     def _merge_options(self, options: Any) -> dict[str, Any]:
@@ -100,9 +91,11 @@ class JoinedConnection(LazyConnection):
         return self._session.get_transaction() or super().get_transaction()
 
     def commit(self) -> None:
+        self._session.info.clear()
         self._session.commit() if self._session.in_transaction() else super().commit()
 
     def rollback(self) -> None:
+        self._session.info.clear()
         self._session.rollback() if self._session.in_transaction() else super().rollback()
 
     def close(self) -> None:

@@ -23,14 +23,12 @@ from ._handler import identify_caller
 from ._joined import Stack
 from ._local import Local
 from ._lock_waits import statement_scopes
-from ._savepoints import find_scope
 from ._scope import background, current, warn_once
 from ._sqlalchemy import call, sessions
 from ._sqlalchemy_hooks import is_autocommit
 from ._sqlalchemy_internals import Connect, has_after_commit, intercept_connect, replace_options
 from ._sqlalchemy_rollbacks import find_watch, has_pending_changes
 from ._transaction import BaseTransaction
-from ._unseen_writes import SNAPSHOT
 
 LOCK_TIMEOUTS = ("55P03", "57014", 1205)
 BLOCKED_LOOP = (
@@ -47,6 +45,7 @@ OVERLAP = (
 )
 ISOLATION = "the transaction of a joined request has begun before its handler: set the isolation level on the engine"
 END = "_assent_end"  # of a SessionTransaction
+RESUMES = "assent.resumes"  # in Session.info: it was the library that ended its last transaction
 STILL_RUNNING = "a task is still running a statement at the end of a joined request: await the task"
 HOOKS = "a joined request cannot run after_commit listeners: it commits after its response"
 
@@ -67,10 +66,8 @@ class Binding:
     def __init__(self, tx: BaseTransaction) -> None:
         self.tx = tx
         self.connections: dict[Engine, Connection] = {}
-        self.autocommitting: set[Connection] = set()  # their sessions need no commit(), so they get no savepoint
         self.locals: dict[Connection, Local] = {}
         self.blocks_loop = False
-        self._used: set[Connection] = set()
         self._connecting: set[Connection] = set()
         self._reserved: dict[Connection, Session] = {}  # for one statement, whose end the other sessions await
         self._sessions: dict[Session, set[Connection]] = {}  # with those on which its transaction is a savepoint
@@ -99,10 +96,7 @@ class Binding:
         """Whether a rollback of the session would undo nothing."""
         if (settings := self.locals[connection].settings) is not None and settings.is_changed():
             return False
-        return connection in self.autocommitting or not self._has_uncommitted_changes(session, {connection})
-
-    def has_written(self, connection: Connection) -> bool:
-        return any(one.kind == "write" and one.connection is connection for one in self.tx._scope.effects[-1])
+        return self.locals[connection].is_autocommit or not self._has_uncommitted_changes(session, {connection})
 
     @contextlib.contextmanager
     def reserve(self, connection: Connection, session: Session) -> Iterator[None]:
@@ -121,11 +115,10 @@ class Binding:
         wait(settings.apply(values))
         return replaced
 
-    def _begin_turn(self, connection: Connection) -> tuple[Any, dict[str, str]]:
+    def _begin_turn(self, session: Session, connection: Connection) -> tuple[Any, dict[str, str]]:
         """A session gets nothing of another.  Return what the one that waits has set."""
-        if connection in self._used and self.locals[connection].has_snapshot() and find_scope() is not None:
-            self.tx._tables.report(SNAPSHOT)
-        self._used.add(connection)
+        if not session.info.pop(RESUMES, False):
+            self.locals[connection].count_transaction()
         options = connection.get_execution_options()
         replace_options(connection, connection.engine.get_execution_options())
         return options, self._replace_settings(connection, {})
@@ -161,7 +154,7 @@ class Binding:
                 self.tx._scope.explain(ISOLATION)
             while connection.dialect.is_async and self._reserved.get(connection, session) is not session:
                 util.await_only(asyncio.sleep(0.001))
-            has_savepoint = connection not in self.autocommitting
+            has_savepoint = not self.locals[connection].is_autocommit
             turns = self._turns.setdefault(connection, [])
             if has_savepoint and connection not in used:
                 if connection in self._connecting:
@@ -171,7 +164,7 @@ class Binding:
                     if connection.in_nested_transaction() and not self._can_wait(connection):
                         raise self.tx._fail(OVERLAP)
                     used.add(connection)
-                    earlier = self._begin_turn(connection)
+                    earlier = self._begin_turn(session, connection)
                     connect_joined(connect, bind, options)
                     turns.append(Turn(session, connection.get_nested_transaction(), identify_caller(), *earlier))
                     return connection
@@ -285,8 +278,8 @@ async def join_engines(tx: Any, engines: Mapping[str, Any], before: Stack, after
         after.push_async_callback(close, connection)
         after.enter_context(background.watch(engine.pool))
         synchronous = getattr(connection, "sync_connection", connection)
-        if is_autocommit(synchronous):
-            binding.autocommitting.add(synchronous)
+        commits_alone = is_autocommit(synchronous)
         await resolve(tx.join(resource, connection))
-        binding.locals[synchronous] = tx._members[-1].local
+        local = binding.locals[synchronous] = tx._members[-1].local
+        local.is_autocommit = commits_alone
         binding.connections[getattr(engine, "sync_engine", engine)] = synchronous

@@ -19,7 +19,8 @@ from ._errors import Error
 from ._handler import current_handler
 from ._late_tasks import watch_connection
 from ._local_settings import LocalSettings
-from ._savepoints import Effect, Markers, follow_savepoints, parse_savepoints
+from ._savepoints import Effect, Markers, find_scope, follow_savepoints, parse_savepoints
+from ._scope import current
 from ._sql_text import calls_routine
 from ._unseen_writes import WRITE, TableUsage
 
@@ -33,17 +34,24 @@ def find_markers(driver: object) -> Markers | None:
     return None if (local := enlisted.get(id(driver))) is None else local.markers
 
 
-def follow_statement(connection: object, driver: object, label: Callable[[], str], sql: object) -> None:
+def check_other_connection(driver: object, kind: str, name: object) -> None:
+    """A framework has run a statement.  Unless its connection is part of a block, it misses that block's writes."""
+    if (scope := current.get()) is not None and scope.tables is not None and id(driver) not in enlisted:
+        scope.tables.check_outside(f"{'postgresql' if kind == 'postgresql' else 'mysql'}:{name}")
+
+
+def follow_statement(connection: object, driver: object, label: Callable[[], str], sql: object, is_write: bool) -> None:
     """A framework's `connection` has run `sql` in a block."""
+    commands = parse_savepoints(sql)
     if (local := enlisted.get(id(driver))) is not None:
         local.has_called_routine |= calls_routine(sql)
-        if (
-            local.written_tables is not None
-            and isinstance(sql, str)
-            and (found := WRITE.match(sql.lstrip()[:200].lower()))
-        ):
+        local.has_written |= is_write or local.has_called_routine
+        # A first query that commits by itself, such as that for the user, leaves nothing behind but a snapshot.
+        if not commands and local.is_between_transactions():
+            local.transactions += bool(local.has_written or local.transactions or local.has_snapshot())
+        if local.written_tables is not None and (found := WRITE.match(str(sql).lstrip()[:200].lower())):
             local.written_tables[found[1]] = local.written_tables.get(found[1]) or found[0].startswith("update")
-    if commands := parse_savepoints(sql):
+    if commands:
         if (markers := find_markers(driver)) is None:
             follow_savepoints(connection, label(), commands)
         elif not markers.sees_statements:
@@ -70,7 +78,9 @@ class Local:
         self.markers: Markers | None = None
         self.usage: TableUsage | None = None
         self.settings: LocalSettings | None = None  # of a joined request
-        self.has_called_routine = False
+        self.has_called_routine = self.has_written = False  # the second includes the first
+        self.transactions = 0  # of the handler of a joined request, in which each is only a savepoint
+        self.is_autocommit = False  # the sessions of such a handler need no commit(), so they get no savepoint
         self.written_tables: dict[str, bool] | None = None  # of a step or callback, with whether it has updated them
         self._earlier_changes: int | None = None
         self.parent: Call | None = None  # a global transaction that may undo this one after its commit
@@ -111,6 +121,17 @@ class Local:
         if self.database.HAS_SETTINGS:
             self.settings = LocalSettings(self.database)
             self.markers.preceding.append(self.settings.remember)
+
+    def count_transaction(self) -> None:
+        self.transactions += find_scope() is not None
+
+    def is_between_transactions(self) -> bool:
+        """Whether the handler of a joined request expects a statement to commit by itself."""
+        return self.is_autocommit
+
+    def count_early_hooks(self) -> int:
+        """Those that the handler has added between its transactions, and expects to run at once."""
+        return 0
 
     def list_listeners(self) -> list[object]:
         """Those that have run when the framework opened the connection or began its transaction."""

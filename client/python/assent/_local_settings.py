@@ -5,8 +5,6 @@ import re
 from ._database import Database
 from ._foreign import read_error_code
 from ._savepoints import FAILED_TRANSACTION
-from ._scope import warn_once
-from ._sql_text import calls_routine
 
 SET_LOCAL = re.compile(
     r"""\bset\s+local\s+(time\s+zone|session\s+authorization|[\w."]+)|\bset_config\s*\(\s*(?:'([\w.]+)')?""",
@@ -15,14 +13,6 @@ SET_LOCAL = re.compile(
 OWN = re.compile(r"\bassent(\.marker|_setting)\b")
 FOR_SESSION = re.compile(r",\s*false\s*\)", re.IGNORECASE)
 NAMES = {"time zone": "timezone", "schema": "search_path", "session authorization": "session_authorization"}
-BY_ROUTINE = (
-    "a routine has changed the search path or role, which in a joined request outlasts its session or atomic() even if "
-    "the change is local: use SET LOCAL or set_config() in a statement of its own"
-)
-UNNAMED = (
-    "a joined request calls set_config() with a name that is not a literal, so the setting lasts until the end of the "
-    "request, and not of its session or atomic(): write the name into the statement"
-)
 
 
 class LocalSettings:
@@ -31,22 +21,16 @@ class LocalSettings:
     def __init__(self, database: Database) -> None:
         self._database = database
         self._earlier: dict[str, str] = {}
-        self._identity: object = None  # the search path and role before the first call of a routine
 
     async def _read(self, name: str) -> str:
         row = await self._database.execute("select pg_catalog.current_setting(?, true)", name)
         return (row and row[0]) or ""
-
-    async def _read_identity(self) -> object:
-        return await self._database.execute("select pg_catalog.current_setting(?), current_user", "search_path")
 
     async def _write(self, name: str, value: str) -> None:
         await self._database.execute("select pg_catalog.set_config(?, ?, true) as assent_setting", name, value)
 
     async def remember(self, sql: str) -> None:
         """The application is about to run `sql`."""
-        if self._identity is None and calls_routine(sql) and "set_config" not in sql:
-            self._identity = await self._read_identity()
         if "set" not in (text := sql.lower()) or ("local" not in text and "set_config" not in text) or OWN.search(text):
             return
         for keyword, argument in SET_LOCAL.findall(text):
@@ -54,9 +38,7 @@ class LocalSettings:
             name = NAMES.get(name, name)
             if not keyword and FOR_SESSION.search(text):
                 continue
-            if not name:
-                warn_once(UNNAMED)
-            elif name not in self._earlier and not name.startswith("transaction"):
+            if name and name not in self._earlier and not name.startswith("transaction"):
                 self._earlier[name] = await self._read(name)
 
     def is_changed(self) -> bool:
@@ -64,15 +46,12 @@ class LocalSettings:
 
     def forget(self) -> None:
         """What has been set so far lasts until the end of the request."""
-        self._earlier, self._identity = {}, None
+        self._earlier = {}
 
     async def restore(self) -> dict[str, str]:
         """Return the application's values."""
         earlier, self._earlier, values = self._earlier, {}, {}
-        identity, self._identity = self._identity, None
         try:
-            if identity and not {"search_path", "role"} & earlier.keys() and identity != await self._read_identity():
-                warn_once(BY_ROUTINE)
             for name in reversed(earlier):
                 values[name] = await self._read(name)
                 await self._write(name, earlier[name])

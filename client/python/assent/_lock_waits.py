@@ -191,7 +191,7 @@ class LockWatch:
         while not (self._has_ended.wait(pause) if is_blocking.get() else await asyncio.sleep(pause, False)):
             pause = min(1.5 * pause, PAUSE_SECONDS_MAX)
             try:
-                with outside():
+                with outside(independent=True):
                     await self._poll()
             except Exception as error:  # the wait then ends at the deadline
                 log.debug("cannot examine the lock waits of %r: %s", self._xid, error)

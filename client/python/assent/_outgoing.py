@@ -54,6 +54,9 @@ class Message(NamedTuple):
     def may_write(self) -> bool:
         return self.method not in SAFE_METHODS
 
+    def name_service(self) -> str:
+        return f"the service {self.url.netloc.decode()}"
+
     def identify(self, location: str = "") -> object:
         """What a repetition has in common with it."""
         return self.method, self.url.join(location).copy_with(fragment=None), self.body or b""
@@ -97,7 +100,7 @@ class ServiceCall:
         if (is_success or status in SEE_OTHER) and vote == f"{self.xid}=commit":
             if write := headers.get(OUTSIDE_HEADER):
                 self._tx._scope.tolerate_write(f"in {self._name}, {write}")
-            self._tx._tables.add_unseen(headers.get(TABLES_HEADER))
+            self._tx._tables.add_unseen(headers.get(TABLES_HEADER), self._message.name_service())
             if STEP_HEADER in headers:
                 await record_call(self._scope, "step", f"a step of {self._name}")
             elif self._message.may_write():
@@ -176,6 +179,8 @@ class Services:
         if is_cancel and message.may_write() and any(is_within(url, service) for service in self._urls):
             warn_once(UNDONE_TWICE)
         if scope.tx is None and scope is not background and not isinstance(scope, Spawned):
+            if scope.tables is not None:
+                scope.tables.check_outside(message.name_service())
             return None
         may_write, repeated = message.may_write(), find_repeated_call(message)
         if not any(is_within(url, service) for service in self._urls):
@@ -189,7 +194,7 @@ class Services:
                 warn_once(UNLISTED)
             return None
         if (tx := scope.tx) is None:
-            name = f"the service {url.netloc.decode()}"
+            name = message.name_service()
             if may_write and find_watching_scope(SERVICES, lambda: name) is background:
                 background.record_write(name)
             elif may_write and isinstance(scope, Spawned):

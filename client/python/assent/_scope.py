@@ -446,13 +446,14 @@ def enter_scope(scope: Scope) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def outside() -> Iterator[None]:
+def outside(*, independent: bool = False) -> Iterator[None]:
     """Declare that the work in this block is not part of the enclosing transaction or guarded call.
 
     Its writes through other connections commit by themselves, and its requests to other services carry no transaction.
-    A connection that is part of the enclosing block remains so.
+    A connection that is part of the enclosing block remains so.  The work does not see the transaction's writes:
+    `independent` declares that it does not need them.
     """
     scope = Scope(current.get())
-    scope.is_deliberate = True
+    scope.is_deliberate, scope.tables = True, None if independent else scope.tables
     with enter_scope(scope):
         yield

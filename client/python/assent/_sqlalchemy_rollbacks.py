@@ -15,7 +15,7 @@ from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
 
 from ._foreign import has_written
 from ._handler import identify_caller
-from ._local import enlisted, find_markers, follow_statement
+from ._local import check_other_connection, enlisted, find_markers, follow_statement
 from ._savepoints import Effect, Span, find_scope, record_effect
 from ._scope import Block, Scope, current, report_enclosing, warn_once
 from ._sqlalchemy_hooks import (
@@ -273,9 +273,11 @@ def watch_async_sessions() -> None:
 @event.listens_for(Engine, "after_cursor_execute")
 def record_write(connection: Connection, cursor: Any, sql: str, parameters: object, context: Any, many: bool) -> None:
     scope, driver = find_scope(), connection.connection.driver_connection
+    is_write = has_written(cursor, sql) or (context is not None and context.is_crud and cursor.rowcount != 0)
+    check_other_connection(driver, connection.dialect.name, connection.engine.url.database)
     if scope is not None:
-        follow_statement(connection, driver, lambda: describe_engine(connection.engine), sql)
-    if not has_written(cursor, sql) and not (context is not None and context.is_crud and cursor.rowcount != 0):
+        follow_statement(connection, driver, lambda: describe_engine(connection.engine), sql, is_write)
+    if not is_write:
         is_empty_write = cursor.rowcount == 0 and sql.lstrip()[:6].lower() in ("update", "delete")
         if is_empty_write and connection.dialect.name in ("mysql", "mariadb") and (markers := find_markers(driver)):
             markers.statements += 1  # the server counts statements, not rows

@@ -25,6 +25,7 @@ Policy = Literal["warn", "refuse", "allow"]
 TABLES_HEADER = "Assent-Written-Tables"
 TABLES_MAX = 200
 ANY = "*"
+SOME = ""  # accompanies each table, so that a database with writes can be recognized
 NAME = r"""(?:[`"]?[\w$]+[`"]?\.)*[`"]?([\w$]+)"""
 INSERT = re.compile(rf"\binsert\s+(?:ignore\s+)?into\s+{NAME}|\breturning\b[^;()]*$")
 WRITE = re.compile(
@@ -50,14 +51,8 @@ PREPARED_WRITES = """
         and database = (select oid from pg_catalog.pg_database where datname = current_database()) limit 1
 """
 READS_MAX = 100
-LIBRARIES = (
-    "assent",
-    "sqlalchemy",
-    "django",
-    "opentelemetry",
-    "ddtrace",
-    "sentry_sdk",
-)  # their listeners choose no tenant
+# Their listeners choose no tenant.
+LIBRARIES = "assent", "sqlalchemy", "django", "opentelemetry", "ddtrace", "sentry_sdk"
 UNSEEN = (
     "a statement uses {}, which another request or branch of the same transaction has changed, and does not see that "
     "change: do both in one request, or both in steps"
@@ -78,13 +73,20 @@ EARLY_LISTENER = (
     "the listener {} has run when the request joined, before its handler and any inner middleware, so it has not seen "
     "a tenant that these choose: choose it in a middleware around JoinMiddleware, or within the session or atomic()"
 )
-SNAPSHOT = (
-    "the local transactions of a joined request share one snapshot at REPEATABLE READ, so a later one does not see "
-    "what others have committed meanwhile: set the isolation level of the engine or alias to READ COMMITTED"
+SEVERAL = (
+    "the joined request {} has several local transactions at {}.  They become one that commits with the caller, so "
+    "snapshots, settings, locks and now() last from one into the next, and hooks run after all: put one atomic() or "
+    "one session around the handler, or use declared steps"
 )
-DECLARATION = (
-    '.  If that is harmless, run it in assent.outside(), or set unseen_writes or ASSENT_UNSEEN_WRITES to "allow"'
+INDIRECT = (
+    "a trigger, view or routine at {} may miss what another request or branch of the same transaction has written "
+    "there: do both in one request, or both in steps"
 )
+OUTSIDE = (
+    "{} is used beside a transaction that has written there, and does not show those writes yet: use it in the "
+    "transaction, or before the writes.  If that is harmless, use assent.outside(independent=True)"
+)
+DECLARATION = '.  If that is harmless, set unseen_writes or ASSENT_UNSEEN_WRITES to "allow"'
 
 # By resource: whether it has views, routines, triggers or cascades.
 is_indirect: dict[str, bool] = {}
@@ -104,6 +106,10 @@ def hash_table(resource: str, table: str) -> str:
     return format(zlib.crc32(f"{resource}/{table}".encode(errors="replace")), "08x")
 
 
+def has_writes(hashes: set[str], resource: str) -> bool:
+    return not hashes.isdisjoint((hash_table(resource, ANY), hash_table(resource, SOME)))
+
+
 class Tables:
     """What a request, a step or the outermost block knows of the transaction's writes."""
 
@@ -112,26 +118,35 @@ class Tables:
         self.policy: Policy = "warn" if enclosing is None else enclosing.policy
         self._block = block
         self._unseen: set[str] = set() if enclosing is None else enclosing._list_hashes()
+        self._services: set[str] = set() if enclosing is None else enclosing._services  # those that have written
         self._written: set[tuple[str, str]] = set()
         self._usages: list[TableUsage] = []
         self._indirect: set[str] = set()  # the resources at which any statement may write any table
 
-    def add_unseen(self, header: str | None) -> None:
-        self._unseen.update(re.findall(r"[0-9a-f]{8}|\*", header or ""))
+    def add_unseen(self, header: str | None, *service: str) -> None:
+        """The header is that of the request, or of a response of `service`."""
+        hashes = set(re.findall(r"[0-9a-f]{8}|\*", header or ""))
+        self._services.update(service if hashes - self._list_hashes() else ())
+        self._unseen |= hashes
 
     def _list_hashes(self) -> set[str]:
-        return self._unseen | {hash_table(*table) for table in self._written.copy()}
+        return self._unseen | {hash_table(name, one) for name, table in self._written.copy() for one in (table, SOME)}
+
+    def check_outside(self, name: str) -> None:
+        """The database or service `name` is used outside the transaction.  A log handler may be doing that."""
+        if self.policy != "allow" and (name in self._services or has_writes(self._list_hashes(), name)):
+            self._block.final_checks[OUTSIDE, name] = lambda: warn_once(OUTSIDE.format(name))
 
     def format_header(self) -> dict[str, str]:
         hashes = self._list_hashes()
         return {TABLES_HEADER: ",".join(sorted(hashes)) if len(hashes) <= TABLES_MAX else ANY} if hashes else {}
 
-    async def inspect(self, resource: str, database: Database) -> None:
-        """Call it before the handler of a request that may change data."""
+    async def inspect(self, resource: str, database: Database, may_write: bool) -> None:
+        """Call it before the handler of a request."""
         if resource not in is_indirect:
             sql = INDIRECT_OBJECTS.format("current_schema()" if database.HAS_SETTINGS else "database()")
             is_indirect[resource] = await database.execute(sql, "assent") is not None
-        if is_indirect[resource]:
+        if is_indirect[resource] and may_write:
             self._indirect.add(resource)
 
     def watch(self, local: "Local", *resource: str) -> None:
@@ -152,10 +167,10 @@ class Tables:
             if listener is not None and str(getattr(listener, "__module__", "")).partition(".")[0] not in LIBRARIES:
                 self.report(EARLY_LISTENER.format(getattr(listener, "__qualname__", type(listener).__name__)))
 
-    def report(self, message: str) -> None:
-        if self.policy == "refuse":
+    def report(self, message: str, may_refuse: bool = True) -> None:
+        if self.policy == "refuse" and may_refuse:
             self._block.suspect(message + DECLARATION, is_certain=True)
-        elif self.policy == "warn":
+        elif self.policy != "allow":
             warn_once(message + DECLARATION)
 
 
@@ -239,6 +254,8 @@ class TableUsage:
             self._tables.report(UNSEEN.format(f"the table {table} at {resource}"))
         elif {ANY, hash_table(resource, ANY)} & unseen and DATA_STATEMENT.search(text):
             self._tables.report(UNSEEN.format(f"the database {resource}"))
+        elif has_writes(unseen, resource) and is_indirect.get(resource, hash_table(resource, ANY) in unseen):
+            self._tables.report(INDIRECT.format(resource), may_refuse=False)
         is_snapshot_read = self._has_snapshot and text.startswith(("select", "with")) and not LOCKING_READ.search(text)
         for table, was_read in self._stale.copy().items():
             if (is_snapshot_read and table in words) or (was_read and table == overwritten):

@@ -200,7 +200,7 @@ class JoinMiddleware:
     ASSENT_PROPAGATION_KEY are optional, and replace the environment variables.  ASSENT_REQUIRED lists the paths that
     refuse a request without a transaction.  ASSENT_STRICT refuses a write by a thread that lacks the request's context.
     ASSENT_STEPS lists the modules that declare steps, whose callbacks it serves at ASSENT_SERVICE_URL.
-    ASSENT_UNSEEN_WRITES is "warn", "refuse" or "allow", for a table that another request has changed.
+    ASSENT_UNSEEN_WRITES is "warn", "refuse" or "allow", for work that may miss a write.
     """
 
     def __init__(self, get_response: Callable[[HttpRequest], Any]) -> None:
@@ -264,7 +264,8 @@ class JoinMiddleware:
             except BaseException as error:
                 run(joined.roll_back(error))
                 raise
-            run(joined.finish(response.status_code, response.get("Location", "")))
+            route = f"/{getattr(request.resolver_match, 'route', '')}"
+            run(joined.finish(response.status_code, response.get("Location", ""), route))
         except Refused as refusal:  # Django has turned those of the view into responses
             response = _refuse(str(refusal), refusal.status)
         for name, value in joined.headers.items():
