@@ -108,7 +108,8 @@ def compare_peers(build: Path) -> int:
             settings = {"STORE_DRIVER": "redis", "STORE_HOST": "127.0.0.1", "STORE_PORT": str(REDIS_PORT), "LOG_LEVEL": "warn"}
             server = start_server(DTM_PORT, [os.path.abspath(dtm)], None, settings)
             command += ["--dtm", f"127.0.0.1:{DTM_PORT},{server},{redis}"]
-        return subprocess.run(command, check=False).returncode
+        status = subprocess.run(command, check=False).returncode
+    return status
 
 
 def run_part(build: Path, name: str) -> bool:
