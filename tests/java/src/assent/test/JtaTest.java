@@ -38,6 +38,7 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -154,6 +155,24 @@ class JtaTest {
         jta.commit();
         assertEquals(List.of(-5L, 10L), balances(account));
         assertEquals(List.of(1, 1), List.of(countGuardRows(POSTGRESQL, next), countGuardRows(MARIADB, next)));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"a write; b write, a b", "a read; b read; a write; b write, a b", "a lock; b write, b a",
+        "b read; a write; b lock, a b", "b lock; a write, a b", "a advisory; b write, b a", "a write; b read; b write, b a",
+        "b write; a read; a write, a b", "a read; b write; a lock; b read, b a"})
+    void locksOutlastTheWorkInAnotherDatabase(String statements, String order) throws Exception {
+        open(CLIENT);
+        Map<String, String> sql = Map.of("read", "select * from account where id = %d",
+                "lock", "select * from account where id = %d for update", "advisory", "select pg_advisory_xact_lock(%d)",
+                "write", "update account set balance = 1 where id = %d");
+        begin();
+        for (String each : statements.split("; ")) {
+            new JdbcTemplate(each.startsWith("a") ? a : b).execute(sql.get(each.substring(2)).formatted(account));
+        }
+        jta.commit();
+        assertEquals(List.of(order.split(" ")), calls.stream().filter(call -> call.matches("before . commit1?"))
+                .map(call -> call.split(" ")[1]).toList());
     }
 
     @Test

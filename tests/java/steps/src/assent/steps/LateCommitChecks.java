@@ -12,14 +12,17 @@ import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
 import jakarta.persistence.EntityManagerFactory;
 import java.util.List;
+import java.util.Set;
 import java.util.function.IntConsumer;
 import org.apache.ibatis.annotations.Select;
 import org.apache.ibatis.annotations.Update;
 import org.apache.ibatis.session.ExecutorType;
 import org.mybatis.spring.SqlSessionFactoryBean;
 import org.mybatis.spring.SqlSessionTemplate;
+import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.core.task.AsyncTaskExecutor;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -52,6 +55,9 @@ record LateCommitChecks(Service s) {
         propagation.setUnseenWritePolicy(UnseenWritePolicy.REFUSE);
         try {
             checkRefusals(isPostgresql);
+            checkWarnings(isPostgresql);
+            propagation.setUnseenWritePolicy(UnseenWritePolicy.ALLOW);
+            assertWarns(s, null, () -> join(() -> List.of(1, 2).forEach(n -> s.stock.add(openAccount(s.database), n, Way.JDBC))));
         } finally {
             propagation.setUnseenWritePolicy(UnseenWritePolicy.WARN);
         }
@@ -132,6 +138,13 @@ record LateCommitChecks(Service s) {
                 }
             })).size());
         }
+        for (boolean writes : List.of(false, true)) {
+            assertEquals(writes ? 1 : 0, collectWarnings("assent.spring", "The synchronized block", () -> s.run(true, () -> {
+                synchronized (lock) { // the caller's
+                    s.call(s, writes ? () -> s.stock.add(account, 1, Way.JDBC) : () -> { });
+                }
+            })).size());
+        }
     }
 
     private void checkRefusals(boolean isPostgresql) {
@@ -155,20 +168,61 @@ record LateCommitChecks(Service s) {
                     : select + " lock in share mode");
             write.run();
         }));
-        Code first = isPostgresql ? () -> s.jdbc().execute("set local search_path = public")
-                : () -> s.jdbc().queryForList(select);
+        Code first = () -> s.jdbc().queryForList(select);
         Code second = () -> {
             s.jdbc().queryForList(select);
             write.run();
         };
-        assertRefused(isPostgresql ? "SET LOCAL" : "from the snapshot", () -> join(() -> {
-            s.run(true, first);
-            s.run(true, second);
-        }));
+        if (!isPostgresql) {
+            assertRefused("from the snapshot", () -> join(() -> {
+                s.run(true, first);
+                s.run(true, second);
+            }));
+        }
         join(() -> s.run(true, () -> {
             first.run();
             second.run();
         }));
         assertEquals(1, readBalance(s.database, account));
+    }
+
+    /** The work runs twice, and causes one warning with this text, or none. */
+    static void assertWarns(Service service, String text, Code work) {
+        ((Set<?>) new DirectFieldAccessor(service.jta).getPropertyValue("unseenWrites.warned")).clear();
+        List<String> warnings = collectWarnings("assent.jta", "This may be", () -> List.of(work, work).forEach(Shop::run));
+        assertEquals(text == null ? List.of() : List.of(true), warnings.stream().map(w -> w.contains("" + text)).toList(),
+                warnings.toString());
+    }
+
+    /** The general rules only warn, even in a service that refuses unseen writes. */
+    private void checkWarnings(boolean isPostgresql) throws Exception {
+        int account = openAccount(s.database);
+        Balances mapper = createMapper(s, ExecutorType.SIMPLE);
+        Code read = () -> mapper.read(account);
+        Code update = () -> s.jdbc().update("update account set balance = balance + 1 where id = ?", account);
+        Code method = () -> s.stock.add(account, 1, Way.JDBC);
+        Code setting = () -> s.run(true, () -> s.jdbc().execute(isPostgresql ? "set local search_path = public" : "set @a = 1"));
+        Code step = () -> s.stock.take(openAccount(s.database), 1, Way.JDBC);
+        for (List<Code> parts : List.of(List.of(method, method), List.of(update, update), List.of(read, update),
+                List.of(read, method), List.of(method, read), List.of(setting, method))) {
+            assertWarns(s, "POST /run/{script} writes, and has several local", () -> join(() -> parts.forEach(Shop::run)));
+            assertWarns(s, null, () -> join(() -> s.run(true, () -> parts.forEach(Shop::run))));
+        }
+        for (List<Code> parts : List.of(List.of(update), List.of(step, method), List.of(setting, read, step))) {
+            assertWarns(s, null, () -> join(() -> parts.forEach(Shop::run)));
+        }
+        assertEquals(36, readBalance(s.database, account));
+        for (int propagation : List.of(TransactionDefinition.PROPAGATION_REQUIRES_NEW,
+                TransactionDefinition.PROPAGATION_NOT_SUPPORTED)) {
+            UnseenWriteChecks other = new UnseenWriteChecks(s, s);
+            assertWarns(s, "writes outside its transaction", () -> join(() -> other.runApart(propagation, update)));
+            assertWarns(s, null, () -> join(() -> other.runApart(propagation, read)));
+            assertWarns(s, null, () -> s.run(true, () -> other.runApart(propagation, update)));
+        }
+        assertWarns(s, "a caller's lock", () -> s.run(true, () -> {
+            s.jdbc().queryForList(isPostgresql ? "select pg_advisory_lock(9), pg_advisory_unlock(9)"
+                    : "select get_lock('z', 0), release_lock('z')");
+            s.call(s, method);
+        }));
     }
 }

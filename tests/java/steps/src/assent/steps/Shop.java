@@ -28,6 +28,8 @@ import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
 import org.springframework.boot.web.servlet.FilterRegistrationBean;
+import org.springframework.cache.CacheManager;
+import org.springframework.cache.concurrent.ConcurrentMapCacheManager;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Import;
 import org.springframework.core.Ordered;
@@ -155,6 +157,12 @@ class Shop {
     @ConditionalOnProperty(name = "shop.tenants", matchIfMissing = true)
     StepContext tenant() {
         return StepContext.of(TENANT);
+    }
+
+    @Bean
+    @ConditionalOnProperty("shop.cache")
+    CacheManager caches() {
+        return new ConcurrentMapCacheManager();
     }
 
     @TransactionalEventListener(phase = TransactionPhase.BEFORE_COMMIT)

@@ -105,8 +105,7 @@ record StepResultChecks(Service s) {
         List<Boolean> reads = new CopyOnWriteArrayList<>();
         AtomicBoolean isFirst = new AtomicBoolean(true);
         String waiters = s.database.startsWith("jdbc:postgresql") ? "select pid from pg_locks where not granted"
-                : "select id from information_schema.processlist where info like '%assent guard%for update' "
-                        + "and id <> connection_id()";
+                : "select id from information_schema.processlist where info like '%!confirms%' and id <> connection_id()";
         int script = store(() -> {
             reads.add(true);
             if (isFirst.getAndSet(false)) {
@@ -114,7 +113,10 @@ record StepResultChecks(Service s) {
                         () -> reads.size() > 1 || !Service.connect(s.database).queryForList(waiters).isEmpty());
             }
         });
-        Service.awaitEnd(s.run(true, () -> List.of(1, 2).forEach(line -> s.stock.promise(account, script))));
+        String xid = s.run(true, () -> List.of(1, 2).forEach(line -> s.stock.promise(account, script)));
+        Service.awaitEnd(xid);
+        assertEquals(s.database.startsWith("jdbc:postgresql") ? List.of() : List.of(2), Service.connect(s.database).queryForList(
+                "select state from assent_branch where xid = ? and branch = '!confirms'", Integer.class, xid)); // as in Python
         assertEquals(20, readBalance(s.database, account));
     }
 

@@ -697,17 +697,35 @@ class StepsTest {
     }
 
     @Test
-    void aJoinedWriteBesideASecondLevelCacheIsReported() {
+    void aJoinedWriteBesideACacheIsReported() {
         CLIENT.post("/resource/bank-a/test", Map.of());
         try (Service s = new Service(POSTGRESQL, new int[] {Shop.call(Service::findFreePort)},
-                "assent.datasource-resource=bank-a", "assent.propagation.unseen-writes=refuse",
+                "assent.datasource-resource=bank-a", "assent.propagation.unseen-writes=refuse", "shop.cache=true",
                 "spring.jpa.properties.jakarta.persistence.sharedCache.mode=ALL",
                 "spring.jpa.properties.hibernate.cache.region.factory_class=" + UnseenWriteChecks.Cache.class.getName())) {
             int account = openAccount(POSTGRESQL);
             s.run(true, () -> s.stock.add(account, 1, Way.JPA));
-            s.run(true, () -> s.call(s, () -> s.stock.load(account)));
-            assertRefused("second-level cache", () -> s.run(true, () -> s.call(s, () -> s.stock.add(account, 1, Way.JPA))));
+            LateCommitChecks.assertWarns(s, null, () -> s.run(true, () -> s.call(s, () -> s.stock.load(account))));
+            LateCommitChecks.assertWarns(s, "Spring's caches", () -> assertRefused("second-level cache",
+                    () -> s.run(true, () -> s.call(s, () -> s.stock.add(account, 1, Way.JPA)))));
             assertEquals(1, readBalance(POSTGRESQL, account));
+        }
+    }
+
+    @Test
+    void aJoinedLockThatMayGuardAnotherDatabaseCausesAWarning() {
+        CLIENT.post("/resource/bank-a/test", Map.of());
+        try (Service s = new Service(POSTGRESQL, new int[] {Shop.call(Service::findFreePort)},
+                "assent.datasource-resource=bank-a", "assent.datasources.bank-b.url=" + MARIADB)) {
+            int account = openAccount(POSTGRESQL, MARIADB);
+            JdbcTemplate second = new JdbcTemplate(s.context.getBean("bank-b", DataSource.class));
+            for (String lock : List.of("", " for update")) {
+                LateCommitChecks.assertWarns(s, lock.isEmpty() ? null : "may rely on its locks at bank-a",
+                        () -> s.run(true, () -> s.call(s, () -> s.run(true, () -> {
+                            s.jdbc().queryForList("select * from account where id = ?" + lock, account);
+                            second.update("update account set balance = balance + 1 where id = ?", account);
+                        }))));
+            }
         }
     }
 

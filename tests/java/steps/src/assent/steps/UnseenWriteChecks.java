@@ -88,13 +88,6 @@ record UnseenWriteChecks(Service s, Service reader) {
             });
             if (s.database.startsWith("jdbc:postgresql")) {
                 s.run(true, () -> send(() -> s.jdbc().update("insert into entry values (2)"), read));
-            } else {
-                assertRefused("from the snapshot", () -> s.run(true, () -> send(() -> s.run(true, () -> {
-                    read.run();
-                    runApart(TransactionDefinition.PROPAGATION_REQUIRES_NEW, () -> s.stock.add(other, 0, Way.JDBC));
-                    read.run();
-                    write.run();
-                }))));
             }
             assertEquals(List.of(6L, 1L), List.of(readBalance(s.database, account), readBalance(s.database, other)));
         } finally {
@@ -107,6 +100,7 @@ record UnseenWriteChecks(Service s, Service reader) {
         Code step = () -> reader.stock.pay(other, store(() -> reader.jdbc().queryForList("select sum(balance) from account")));
         for (Code work : List.<Code>of(() -> send(write, read),
                 () -> send(write, () -> s.stock.load(account)),
+                () -> send(write, () -> s.jdbc().queryForList("/* assent guard */ select id as assent_id from account")),
                 () -> send(() -> s.jdbc().queryForList("select credit(?)", account), read),
                 () -> send(() -> send(write), () -> send(read)),
                 () -> send(() -> {
@@ -155,7 +149,7 @@ record UnseenWriteChecks(Service s, Service reader) {
         }
     }
 
-    private void runApart(int propagation, Code work) {
+    void runApart(int propagation, Code work) {
         TransactionTemplate apart = new TransactionTemplate(s.context.getBean(PlatformTransactionManager.class));
         apart.setPropagationBehavior(propagation);
         apart.executeWithoutResult(status -> Shop.run(work));

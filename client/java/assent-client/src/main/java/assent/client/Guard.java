@@ -1,6 +1,7 @@
 package assent.client;
 
 import assent.client.internal.CallThreads;
+import assent.client.internal.OwnSql;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
@@ -81,7 +82,7 @@ public final class Guard {
     public void createTable() throws SQLException {
         LocalTransaction.runOnConnection(dataSource, (connection, fenced) -> { // MariaDB refuses DDL in an XA branch
             try (Statement statement = connection.createStatement()) {
-                return statement.execute(GuardRows.createTableSql(connection));
+                return OwnSql.OTHER.run(() -> statement.execute(GuardRows.createTableSql(connection)));
             }
         });
     }

@@ -1,8 +1,7 @@
 package assent.client;
 
-import static assent.client.internal.GuardBegin.SQL_MARK;
-
 import assent.client.Guard.Verdict;
+import assent.client.internal.OwnSql;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
@@ -23,6 +22,7 @@ final class GuardRows {
     /** The token of a plain row that a transaction has claimed. */
     private static final long CLAIMED = 1;
     private static final String INSERT = "insert into assent_branch (state, token, xid, branch) values (?, ?, ?, ?) ";
+    private static final String UPSERT = INSERT + "on duplicate key update calls = calls + 1";
     /** Only the statement that creates a row leaves {@code calls} at 1. */
     private static final String OR_LOCK =
             "on conflict (xid, branch) do update set calls = assent_branch.calls + 1 returning state, token, calls";
@@ -35,6 +35,10 @@ final class GuardRows {
 
     /** {@code found} is false if the row did not exist before this call. {@code next} was read with it, or is null. */
     private record Row(int state, long token, boolean found, Row next) {
+    }
+
+    private interface Reader<T> {
+        T read(PreparedStatement executed) throws SQLException;
     }
 
     private final Connection connection;
@@ -155,26 +159,20 @@ final class GuardRows {
 
     /**
      * The cluster sends the confirms of a transaction in parallel, but its steps ran one after another and may share rows. So
-     * each confirm first takes a lock of the transaction: an advisory one, or that of the first row among its steps.
+     * each confirm takes a lock of the transaction, the same as the Python library: an advisory one, or that of a row.
      */
     private boolean confirmInTurn() throws SQLException {
-        if (!postgresql) {
-            execute("select state, token, calls from assent_branch where xid = ? and branch >= 'step-' order by branch limit 1 "
-                    + "for update", call.xid());
+        boolean runs = replaceState(TRIED, sign * CONFIRMED, postgresql ? AND_LOCK : "");
+        if (runs && !postgresql) {
+            execute(UPSERT, CONFIRMED, 0, call.xid(), "!confirms");
         }
-        return replaceState(TRIED, sign * CONFIRMED, postgresql ? AND_LOCK : "");
+        return runs;
     }
 
     private boolean replaceState(int expected, int state, String condition) throws SQLException {
-        try (PreparedStatement statement = connection.prepareStatement(SQL_MARK + "update assent_branch set state = ?, "
-                + "update_time = current_timestamp(6) where xid = ? and branch = ? and state = ?" + condition)) {
-            statement.setInt(1, state);
-            statement.setString(2, shared || scopedKey == null ? call.xid() : scopedKey);
-            statement.setString(3, call.branch());
-            statement.setInt(4, expected);
-            run(statement);
-            return statement.getUpdateCount() == 1;
-        }
+        return run(PreparedStatement::getUpdateCount, "update assent_branch set state = ?, update_time = current_timestamp(6) "
+                + "where xid = ? and branch = ? and state = ?" + condition, state,
+                shared || scopedKey == null ? call.xid() : scopedKey, call.branch(), expected) == 1;
     }
 
     private void lock(int first) throws SQLException {
@@ -235,14 +233,9 @@ final class GuardRows {
         if (postgresql) {
             return execute(INSERT + OR_LOCK, state, token, key, call.branch());
         }
-        try (PreparedStatement statement = prepare(INSERT + "on duplicate key update calls = calls + 1", state, token, key,
-                call.branch())) {
-            run(statement);
-            if (statement.getUpdateCount() == 1) { // to read a new row that begins a page would also lock the gap before it
-                return new Row(state, token, false, null);
-            }
-        }
-        return select(key, "calls");
+        // To read a new row that begins a page would also lock the gap before it.
+        return run(PreparedStatement::getUpdateCount, UPSERT, state, token, key, call.branch()) == 1
+                ? new Row(state, token, false, null) : select(key, "calls");
     }
 
     private Row select(String key, String calls) throws SQLException {
@@ -256,37 +249,32 @@ final class GuardRows {
     }
 
     private Row execute(String sql, Object... values) throws SQLException {
-        try (PreparedStatement statement = prepare(sql, values)) {
-            ResultSet rows = run(statement) ? statement.getResultSet() : null;
+        return run(statement -> {
+            ResultSet rows = statement.getResultSet();
             return rows != null && rows.next() ? readRow(rows, 1, sql.equals(INSERT_BOTH) ? readRow(rows, 4, null) : null)
                     : new Row(0, 0, false, null);
-        }
-    }
-
-    private PreparedStatement prepare(String sql, Object... values) throws SQLException {
-        PreparedStatement statement = connection.prepareStatement(SQL_MARK + sql);
-        try {
-            statement.setQueryTimeout(timeoutSeconds);
-            for (int i = 0; i < values.length; i++) {
-                statement.setObject(i + 1, values[i]);
-            }
-            return statement;
-        } catch (SQLException e) {
-            statement.close();
-            throw e;
-        }
+        }, sql, values);
     }
 
     private static Row readRow(ResultSet rows, int column, Row next) throws SQLException {
         return new Row(rows.getInt(column), rows.getLong(column + 1), rows.getInt(column + 2) != 1, next);
     }
 
-    private boolean run(PreparedStatement statement) throws SQLException {
-        try {
-            return statement.execute();
-        } catch (RuntimeException | Error e) { // the driver may have stopped in the middle of a message
-            LocalTransaction.discard(connection, e);
-            throw e;
-        }
+    private <T> T run(Reader<T> reader, String sql, Object... values) throws SQLException {
+        return OwnSql.GUARD.run(() -> {
+            try (PreparedStatement statement = connection.prepareStatement(sql)) {
+                statement.setQueryTimeout(timeoutSeconds);
+                for (int i = 0; i < values.length; i++) {
+                    statement.setObject(i + 1, values[i]);
+                }
+                try {
+                    statement.execute();
+                } catch (RuntimeException | Error e) { // the driver may have stopped in the middle of a message
+                    LocalTransaction.discard(connection, e);
+                    throw e;
+                }
+                return reader.read(statement);
+            }
+        });
     }
 }

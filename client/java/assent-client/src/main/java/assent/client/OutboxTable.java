@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.OwnSql;
 import java.security.SecureRandom;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
@@ -182,14 +183,14 @@ record OutboxTable(String owners, String namespace, String name, String resource
 
     static int change(Connection connection, String sql, List<?> values) throws SQLException {
         try (PreparedStatement statement = connection.prepareStatement(sql)) {
-            return bind(statement, values).executeUpdate();
+            return OwnSql.OTHER.run(bind(statement, values)::executeUpdate);
         }
     }
 
     /** The first row, or null. */
     static List<String> query(Connection connection, String sql, String... values) throws SQLException {
         try (PreparedStatement statement = connection.prepareStatement(sql);
-                ResultSet rows = bind(statement, List.of(values)).executeQuery()) {
+                ResultSet rows = OwnSql.OTHER.run(bind(statement, List.of(values))::executeQuery)) {
             if (!rows.next()) {
                 return null;
             }

@@ -18,7 +18,6 @@ import jakarta.transaction.Transaction;
 import jakarta.transaction.TransactionManager;
 import jakarta.transaction.TransactionSynchronizationRegistry;
 import jakarta.transaction.UserTransaction;
-import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -206,14 +205,9 @@ public final class AssentJta
     }
 
     /** Not part of the API. An outermost transactional method of the thread's joined request begins or ends. */
-    public void noteMethodBoundary() {
-        for (TableWatch tables : requireTransaction().listTableWatches()) {
-            try {
-                tables.noteMethodBoundary();
-            } catch (SQLException e) {
-                markForRollback(e);
-            }
-        }
+    public void noteMethodBoundary(boolean isInMethod) {
+        requireTransaction().boundaries++;
+        requireTransaction().isInMethod = isInMethod;
     }
 
     /** Not part of the API. While {@code isUsed} holds, a cache keeps rows that it evicts only when it learns of a commit. */

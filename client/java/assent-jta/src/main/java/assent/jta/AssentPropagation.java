@@ -20,6 +20,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 import org.apache.geronimo.transaction.manager.SetRollbackOnlyException;
 
@@ -289,6 +290,7 @@ public final class AssentPropagation {
                 transaction.votedWrites.addAll(writes);
                 if (!writes.isEmpty()) {
                     jta.unseenWrites().noteRemoteWrite(transaction, request.uri().getRawAuthority());
+                    jta.framework().noteRemoteWrite();
                 }
                 transaction.completion.children().recordVote(header);
                 if (responseHeaders.apply(RAN_STEP_HEADER) != null) {
@@ -356,6 +358,11 @@ public final class AssentPropagation {
         /** Call it before the handler, with the request's {@link #WRITTEN_TABLES_HEADER} or null. */
         public void noteWrittenTables(String value) {
             transaction.hiddenWrites.addAll(UnseenWrites.parse(value));
+        }
+
+        /** Not part of the API. It names the request in warnings. */
+        public void setRoute(Supplier<String> route) {
+            transaction.route = route;
         }
 
         /** After the vote: the value of the response's {@link #WRITTEN_TABLES_HEADER}, or null if it has none. */

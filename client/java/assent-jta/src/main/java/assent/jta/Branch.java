@@ -104,8 +104,9 @@ final class Branch {
         return !commit && code == XAException.XAER_NOTA ? Ending.AS_DECIDED : Ending.PENDING;
     }
 
-    boolean hasLocked() {
-        return lease != null && lease.tables().hasLocked();
+    /** Locks must outlast the work that they protect, and a broker's messages must not overtake the rows. */
+    int rankForCommit() {
+        return lease == null ? Integer.MAX_VALUE : lease.tables().rankLocks();
     }
 
     /** Whether a failed commit has left nothing to commit. Drivers use the same errors for a lost connection. */

@@ -474,8 +474,7 @@ final class Completion {
     private void commitPrepared() throws XAException {
         Map<Branch, Ending> endings = new HashMap<>();
         Exception cause = null;
-        // An explicit lock may protect the work in another database, so its branch commits last.
-        for (Branch branch : registered.stream().sorted(Comparator.comparing(Branch::hasLocked)).toList()) {
+        for (Branch branch : registered.stream().sorted(Comparator.comparing(Branch::rankForCommit)).toList()) {
             Ending ending = branch.finish(true);
             if (branch.application && ending == Ending.PENDING && branch.hasVanished()) {
                 ending = Ending.UNVERIFIED;

@@ -1,6 +1,6 @@
 package assent.jta;
 
-import assent.client.internal.GuardBegin;
+import assent.client.internal.OwnSql;
 import assent.jta.internal.Jdbc;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
@@ -35,7 +35,7 @@ final class Fence {
 
     /** Call it before each statement of the application. {@code sql} is null if it is unknown. */
     void declareBefore(String sql) throws SQLException {
-        if (!declared && (sql == null || !isCarriedBy(sql) && !MAY_PRECEDE.matcher(sql).lookingAt())) {
+        if (!declared && (sql == null || !isCarried() && !MAY_PRECEDE.matcher(sql).lookingAt())) {
             try (PreparedStatement statement = session.driver.prepareStatement(DECLARE)) {
                 session.run(statement, statement::execute);
                 finishDeclaration(statement);
@@ -44,8 +44,8 @@ final class Fence {
     }
 
     /** The guard's first statement declares the fence, which saves a round trip. */
-    boolean isCarriedBy(String sql) {
-        return !declared && sql.startsWith(GuardBegin.SQL_MARK);
+    boolean isCarried() {
+        return !declared && OwnSql.find() == OwnSql.GUARD;
     }
 
     static String prependDeclaration(String sql) {

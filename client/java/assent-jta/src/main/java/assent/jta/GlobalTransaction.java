@@ -21,6 +21,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeoutException;
 import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 import javax.transaction.xa.Xid;
@@ -56,6 +57,14 @@ final class GlobalTransaction implements Transaction {
     final Set<String> writtenServices = new HashSet<>();
     /** After the vote: whether a branch has chosen a search path or database. */
     boolean hasChangedSchema;
+    /** Null unless it is a joined request whose framework reports its route and its transactional methods. */
+    Supplier<String> route;
+    /** How often an outermost one of those methods has begun or ended, and whether one is running. */
+    int boundaries;
+    boolean isInMethod;
+    /** How many transactions would have run its statements if it had not joined. */
+    int localTransactions;
+    private int countedBoundary;
     private final AssentJta jta;
     private final CallThreads.Opened call = new CallThreads.Opened();
     private final long beginTime = System.nanoTime();
@@ -95,6 +104,12 @@ final class GlobalTransaction implements Transaction {
                 }
             }, timeout);
         }
+    }
+
+    /** Outside a method, each statement would have committed by itself. */
+    void countStatement() {
+        localTransactions += isInMethod && countedBoundary == boundaries ? 0 : 1;
+        countedBoundary = boundaries;
     }
 
     /** The JDBC isolation level of its branches, or null for each database's default. */

@@ -1,6 +1,7 @@
 package assent.jta;
 
 import assent.client.AssentException;
+import assent.client.internal.OwnSql;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.ServerWrites;
 import io.agroal.pool.ConnectionHandler;
@@ -186,8 +187,8 @@ final class Pool {
         }
 
         /** The fence, if this prepared statement is to declare it; otherwise null. */
-        Fence findCarriedFence(String sql) {
-            return session.isPostgresql() && !voting && fence.isCarriedBy(sql) ? fence : null;
+        Fence findCarriedFence() {
+            return session.isPostgresql() && !voting && fence.isCarried() ? fence : null;
         }
 
         Object execute(String sql, Statement statement, Session.Execution<Object, Throwable> execution) throws Throwable {
@@ -196,7 +197,7 @@ final class Pool {
             GlobalTransaction request = jta.unseenWrites().findSuspendedRequest(transaction);
             boolean mayDeadlock = request != null || completion.spansServices()
                     || completion.step() != null && completion.step().caller() != null;
-            LockWatch watch = mayDeadlock && !Session.isGuards(sql) && (session.isPostgresql() || session.isMysql())
+            LockWatch watch = mayDeadlock && OwnSql.find() != OwnSql.GUARD && (session.isPostgresql() || session.isMysql())
                     ? new LockWatch(jta, target, this, completion, request) : null;
             try (watch) {
                 if (writeWatch != null && !branch.id.isLocal() && completion.isNested()) {
@@ -204,7 +205,7 @@ final class Pool {
                 } else if (writeWatch != null && branch.id.isLocal() && (needsReadOnlyVote() || savepoints.mayExist())) {
                     writeWatch.startCounting();
                 }
-                if (!voting && !Session.isGuards(sql)) {
+                if (!voting && OwnSql.find() != OwnSql.GUARD) {
                     stepChecks.prepareStatement(sql);
                 }
                 Object result = execution.run();
@@ -230,7 +231,7 @@ final class Pool {
         }
 
         private void noteStatement(String sql, Object result, SQLException error) throws SQLException {
-            if (!voting && !Session.isGuards(sql)) {
+            if (!voting && OwnSql.find() != OwnSql.GUARD) {
                 tables.noteStatement(sql, result);
                 stepChecks.noteStatement(sql, error);
             }

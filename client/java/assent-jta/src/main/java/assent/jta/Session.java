@@ -4,7 +4,7 @@ import static assent.jta.internal.Jdbc.LEADING;
 import static assent.jta.internal.Jdbc.createProxy;
 import static assent.jta.internal.Jdbc.forward;
 
-import assent.client.internal.GuardBegin;
+import assent.client.internal.OwnSql;
 import assent.jta.internal.ServerWrites;
 import assent.jta.internal.StatementWatch;
 import assent.jta.internal.WriteRule;
@@ -286,7 +286,7 @@ final class Session implements InvocationHandler {
         changedSchema |= name.equals("setSchema") || name.equals("setCatalog");
         used |= name.equals("setSavepoint") || name.equals("getMetaData");
         String prepared = name.startsWith("prepare") ? (String) args[0] : null;
-        Fence carried = prepared != null && branch != null ? branch.findCarriedFence(prepared) : null;
+        Fence carried = prepared != null && branch != null ? branch.findCarriedFence() : null;
         Object result = carried != null ? driver.prepareStatement(Fence.prependDeclaration(prepared))
                 : forward(driver, method, args);
         if (result instanceof Statement statement && !name.equals("unwrap")) {
@@ -390,7 +390,7 @@ final class Session implements InvocationHandler {
         inspect(given);
         String text = given != null ? given : prepared;
         Pool.Lease branch = lease;
-        if (branch != null && text != null && (executes || given != null) && !isGuards(text)) {
+        if (branch != null && text != null && (executes || given != null) && OwnSql.find() != OwnSql.GUARD) {
             branch.savepoints().noteStatement(text);
         }
         if (name.equals("unwrap")) {
@@ -409,7 +409,7 @@ final class Session implements InvocationHandler {
         if (branch != null && branch.isVoting()) {
             return branch.execute(text, statement, () -> run(statement, execution::run));
         }
-        if (!isGuards(text)) {
+        if (OwnSql.find() != OwnSql.GUARD) {
             jta.checkCaller();
         }
         Consumer<SQLException> failBranch = branch == null ? null : branch::fail;
@@ -444,7 +444,7 @@ final class Session implements InvocationHandler {
      * would execute a ROLLBACK within a script and commit the rest, so such a script is refused here.
      */
     private void inspect(String sql) throws SQLException {
-        if (sql == null || isGuards(sql)) {
+        if (sql == null) {
             return;
         }
         Pool.Lease branch = lease;
@@ -465,11 +465,6 @@ final class Session implements InvocationHandler {
         boolean changes = CHANGES_SESSION.matcher(sql).lookingAt();
         changedBySql |= several || changes;
         changedSchema |= changes && CHANGES_SCHEMA.matcher(sql).find();
-    }
-
-    /** The guard's statements need none of the checks of the application's SQL, or of the stack. */
-    static boolean isGuards(String sql) {
-        return sql != null && sql.startsWith(GuardBegin.SQL_MARK);
     }
 
     /** A statement may have begun a transaction although the driver is in auto-commit mode. */

@@ -1,5 +1,6 @@
 package assent.jta;
 
+import assent.client.internal.OwnSql;
 import assent.jta.internal.Doubt;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.ServerWrites;
@@ -52,7 +53,7 @@ final class StepChecks {
 
     /** Call it after each statement of the application, with its error or null. The outbox expects some errors of its own. */
     void noteStatement(String sql, SQLException error) {
-        if (error != null && !TableWatch.isOwn(sql)) {
+        if (error != null && OwnSql.find() == null) {
             caught = error;
         } else if (caught != null && sql != null && UNDOES.matcher(sql).lookingAt()) {
             caught = null;

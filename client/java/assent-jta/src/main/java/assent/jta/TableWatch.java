@@ -1,5 +1,6 @@
 package assent.jta;
 
+import assent.client.internal.OwnSql;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.StatementWatch;
 import java.sql.Connection;
@@ -38,7 +39,6 @@ final class TableWatch {
     /** MariaDB and MySQL release shared locks at the prepare, and the locks of a session at its end. */
     private static final Pattern MYSQL_BRIEF_LOCKS = Pattern.compile("(?i)for share|share mode|\\bget_lock");
     private static final Pattern POSTGRESQL_BRIEF_LOCKS = Pattern.compile("(?i)advisory_unlock");
-    private static final Pattern LOCAL_SETTING = Pattern.compile(Jdbc.LEADING + "(?:set\\s+local\\b|select.*set_config.*true)");
     private static final String EXPLICIT_LOCKS = "select from pg_catalog.pg_locks where pid = pg_backend_pid() and (locktype = "
             + "'advisory' or mode in ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock') and locktype = 'relation') "
             + "and current_setting('transaction_read_only') = 'off'";
@@ -61,17 +61,16 @@ final class TableWatch {
     private long statements;
     /** PostgreSQL's response since the last statement, or null. */
     private Map<String, Boolean> locks;
-    private boolean hasOldSnapshot;
-    private boolean readOldSnapshot;
+    /** The transaction's count of method boundaries at the first query, and whether another query has followed a later one. */
+    private int firstQuery;
+    private boolean hasQueriedAgain;
     /** These are estimates from the statements and their results. */
     private boolean hasQueried;
     private boolean hasChangedRows;
     private boolean hasLocked;
     private boolean hasBriefLock;
-    private boolean hasLocalSetting;
-    /** A joined request: the setting is that of a method which has ended. */
-    private boolean hasOldSetting;
-    private boolean usedOldSetting;
+    /** Another database was read while it held the locks of its writes. */
+    private boolean mayGuardRead;
 
     TableWatch(AssentJta jta, Session session, GlobalTransaction transaction, Resource resource, WriteWatch writeWatch) {
         this.jta = jta;
@@ -80,11 +79,6 @@ final class TableWatch {
         this.transaction = transaction;
         this.resource = resource;
         this.writeWatch = writeWatch;
-    }
-
-    /** Whether it is a statement of the guard, the outbox or a savepoint's mark. */
-    static boolean isOwn(String sql) {
-        return sql != null && sql.contains("assent_");
     }
 
     static boolean isPlainInsert(String sql) {
@@ -104,24 +98,36 @@ final class TableWatch {
         }
         boolean isQuery = result instanceof ResultSet || Boolean.TRUE.equals(result);
         boolean changes = Jdbc.seemsToWrite(sql, result) && !StatementWatch.isControl(sql);
-        if (transaction.completion.step() != null && (changes || Jdbc.startsWithWrite(sql)) && !isOwn(sql)) {
-            noteChange(TARGET.matcher(String.valueOf(sql)), changes);
-        }
+        firstQuery = hasQueried ? firstQuery : transaction.boundaries;
         hasQueried |= isQuery;
         hasChangedRows |= changes;
-        hasLocked = hasLocked || isQuery && sql != null && LOCKS.matcher(sql).find();
-        if (transaction.completion.isNested() && sql != null) {
-            noteJoinedStatement(sql, changes);
+        if (changes && transaction.completion.isNested()) {
+            jta.framework().noteJoinedWrite();
         }
-        readOldSnapshot |= hasOldSnapshot && isQuery && !isOwn(sql) && (sql == null || !LOCKS.matcher(sql).find());
+        if (OwnSql.find() != null) {
+            return;
+        }
+        transaction.countStatement();
+        if (transaction.completion.step() != null && (changes || Jdbc.startsWithWrite(sql))) {
+            noteChange(TARGET.matcher(String.valueOf(sql)), changes);
+        }
+        boolean takesLock = isQuery && sql != null && LOCKS.matcher(sql).find();
+        hasLocked |= takesLock;
+        hasBriefLock |= hasLocked && sql != null
+                && (session.isPostgresql() ? POSTGRESQL_BRIEF_LOCKS : MYSQL_BRIEF_LOCKS).matcher(sql).find();
+        hasQueriedAgain |= isQuery && !takesLock && firstQuery < transaction.boundaries;
+        if (changes) {
+            unseen.noteWrite(transaction);
+        } else if (isQuery && transaction.completion.branches().size() > 1) {
+            transaction.listTableWatches().forEach(each -> each.mayGuardRead |= each != this && each.hasChangedRows);
+        }
         Set<String> hidden = unseen.listHidden(transaction);
-        if (!hidden.isEmpty() && !isOwn(sql) && !isPlainInsert(sql) && !StatementWatch.isControl(sql)
-                && !changesRowByKey(sql, result)) {
+        if (!hidden.isEmpty() && !isPlainInsert(sql) && !StatementWatch.isControl(sql) && !changesRowByKey(sql, result)) {
             missed.addAll(hidden);
             if (!session.isPostgresql()) {
                 words.addAll(UnseenWrites.listWords(sql));
             }
-        } else if (!hidden.isEmpty() && session.isPostgresql() && !isOwn(sql)) {
+        } else if (!hidden.isEmpty() && session.isPostgresql()) {
             Matcher target = TARGET.matcher(sql);
             if (target.lookingAt()) {
                 missedByTriggers.addAll(hidden);
@@ -145,36 +151,13 @@ final class TableWatch {
                 ? new StepTransactions.Changes(StepTransactions.Changes.ALL, 0, false) : changes;
     }
 
-    private void noteJoinedStatement(String sql, boolean changes) {
-        hasBriefLock |= hasLocked && (session.isPostgresql() ? POSTGRESQL_BRIEF_LOCKS : MYSQL_BRIEF_LOCKS).matcher(sql).find();
-        boolean sets = session.isPostgresql() && LOCAL_SETTING.matcher(sql).lookingAt();
-        hasLocalSetting |= sets;
-        hasOldSetting &= !sets;
-        usedOldSetting |= hasOldSetting && !isOwn(sql);
-        if (changes) {
-            jta.framework().noteJoinedWrite();
-        }
-    }
-
     boolean hasChangedRows() {
         return hasChangedRows;
     }
 
-    boolean hasLocked() {
-        return hasLocked;
-    }
-
-    /** Without joining, its transaction would end here; or other work of its thread commits in the same database. */
-    void noteLaterCommit() throws SQLException {
-        hasOldSnapshot = hasOldSnapshot || hasQueried && keepsSnapshot();
-    }
-
-    /** An outermost transactional method of a joined request begins or ends. */
-    void noteMethodBoundary() throws SQLException {
-        hasOldSetting = hasLocalSetting;
-        if (!session.isPostgresql() || transaction.isolation() != null) { // the question costs a round trip there
-            noteLaterCommit();
-        }
+    /** How likely its locks protect work in another database, from 0 to 2. */
+    int rankLocks() {
+        return hasLocked ? 2 : mayGuardRead ? 1 : 0;
     }
 
     /** Whether it holds a lock that PostgreSQL grants without a transaction id. */
@@ -250,29 +233,40 @@ final class TableWatch {
         List<String> writes = wrote && transaction.completion.isNested() ? listWrites() : List.of();
         if (transaction.completion.isNested()) {
             verifyRequest(!writes.isEmpty());
+        } else if (hasBriefLock && !transaction.votedWrites.isEmpty()) {
+            unseen.warn("a caller's lock at " + resource.name() + " ends before its requests commit, so the lock's next holder "
+                    + "misses their writes. Lock the rows in the called service");
         }
         if (!writes.isEmpty()) {
             transaction.votedWrites.addAll(writes);
             unseen.checkCaches();
-        } else if (wrote) {
-            unseen.noteCommit(transaction, resource);
         }
     }
 
-    /** What a request without a transaction would have renewed between its methods. */
-    private void verifyRequest(boolean wrote) {
-        boolean writesAnywhere = wrote || transaction.listTableWatches().stream().anyMatch(TableWatch::hasChangedRows);
-        if (writesAnywhere && (hasBriefLock || hasLocked && !wrote && !session.isPostgresql())) {
-            reportLock();
+    /** A request that writes commits later than its methods end, and whatever ends with a commit outlives them. */
+    private void verifyRequest(boolean wrote) throws SQLException {
+        boolean writesElsewhere = transaction.listTableWatches().stream().anyMatch(each -> each != this && each.hasChangedRows);
+        if (!wrote && !hasChangedRows && !writesElsewhere) {
+            return;
         }
-        if (writesAnywhere && readOldSnapshot) {
+        if (hasBriefLock || hasLocked && !wrote && !session.isPostgresql()) {
+            reportLock();
+        } else if (rankLocks() > 0 && writesElsewhere) {
+            unseen.warn(transaction, "may rely on its locks at " + resource.name() + " for a write in another database, but the "
+                    + "cluster commits them in any order. Lock each row in its own database");
+        }
+        if (hasQueriedAgain && (!session.isPostgresql() || transaction.isolation() != null) && keepsSnapshot()) {
             unseen.report("a joined request reads " + resource.name() + " from the snapshot of an earlier method or query, and "
                     + "may overwrite what has been committed since. Make the handler one @Transactional method that locks its "
                     + "rows, or give the database the isolation level READ COMMITTED");
+        } else if (transaction.localTransactions > 1 && transaction.route != null) {
+            unseen.warn(transaction, "writes, and has several local transactions. They become one that commits with the caller, "
+                    + "so snapshots, settings, locks, caches and now() last from one into the next. Make the handler one "
+                    + "@Transactional method, or use declared steps");
         }
-        if (usedOldSetting) {
-            unseen.report("a joined request uses " + resource.name() + " with the SET LOCAL of an earlier method, which lasts "
-                    + "until the request ends. Repeat the setting in each method");
+        if (jta.framework().hasCache()) {
+            unseen.warn(transaction, "writes, but Spring's caches neither wait for the commit nor roll back. Do not cache what "
+                    + "joined requests change");
         }
     }
 

@@ -1,7 +1,9 @@
 package assent.jta;
 
 import assent.client.AssentException;
+import assent.client.internal.OwnSql;
 import assent.jta.AssentPropagation.UnseenWritePolicy;
+import assent.jta.internal.Jdbc;
 import java.lang.System.Logger.Level;
 import java.nio.charset.StandardCharsets;
 import java.sql.SQLException;
@@ -28,6 +30,7 @@ import java.util.zip.CRC32;
 final class UnseenWrites {
     /** As a table, it stands for all of its database. As a checksum, it stands for all of any database. */
     static final String ANY = "*";
+    private static final String DECLARATION = ". If the work is correct, set assent.propagation.unseen-writes=allow";
     private static final int CHECKSUMS_MAX = 200;
     private static final Pattern CHECKSUM = Pattern.compile("[0-9a-f]{8}|\\*");
     private static final Pattern WORD = Pattern.compile("[\\p{L}\\d_$]+");
@@ -117,7 +120,7 @@ final class UnseenWrites {
     /** Call it before a statement that is outside any branch. No lock outlives it, so only its text can name its tables. */
     void checkAlone(Resource resource, Session session, String sql) throws SQLException {
         GlobalTransaction request = findSuspendedRequest(null);
-        if (request == null || policy == UnseenWritePolicy.ALLOW || TableWatch.isOwn(sql)) {
+        if (request == null || policy == UnseenWritePolicy.ALLOW || OwnSql.find() != null) {
             return;
         }
         Pool.Lease lease = request.completion.findLease(resource);
@@ -127,15 +130,17 @@ final class UnseenWrites {
             }
             compare(listHidden(null), resource, session, listWords(sql));
         }
-        noteCommit(null, resource);
+        if (Jdbc.startsWithWrite(sql)) {
+            noteWrite(null);
+        }
     }
 
-    /** Work that has suspended a joined request commits by itself, which the request's snapshot does not show. */
-    void noteCommit(GlobalTransaction transaction, Resource resource) throws SQLException {
+    /** The application writes in {@code transaction}, which may be null. */
+    void noteWrite(GlobalTransaction transaction) {
         GlobalTransaction request = findSuspendedRequest(transaction);
-        Pool.Lease lease = request == null ? null : request.completion.findLease(resource);
-        if (lease != null) {
-            lease.tables().noteLaterCommit();
+        if (request != null) {
+            warn(request, "writes outside its transaction, as with REQUIRES_NEW. That write stays if the caller rolls back, so "
+                    + "an idempotency key there makes the retry skip the work. Write it in the request's transaction");
         }
     }
 
@@ -168,7 +173,7 @@ final class UnseenWrites {
     }
 
     void report(String reason) {
-        String message = reason + ". If the work is correct, set assent.propagation.unseen-writes=allow";
+        String message = reason + DECLARATION;
         if (policy == UnseenWritePolicy.REFUSE) {
             AssentException refusal = new AssentException("CONFLICT", message, null);
             if (requests.get() != null) { // its handler may hide the exception of work that has suspended it
@@ -177,6 +182,17 @@ final class UnseenWrites {
             throw refusal;
         } else if (policy == UnseenWritePolicy.WARN && warned.add(message)) {
             AssentJta.LOG.log(Level.WARNING, "Set assent.propagation.unseen-writes=refuse to refuse this: {0}", message);
+        }
+    }
+
+    /** Once for each route. It never refuses, because programs that work with {@code REFUSE} may cause it. */
+    void warn(GlobalTransaction request, String reason) {
+        warn((request.route == null ? "a joined request " : "the joined request " + request.route.get() + " ") + reason);
+    }
+
+    void warn(String reason) {
+        if (policy != UnseenWritePolicy.ALLOW && warned.add(reason)) {
+            AssentJta.LOG.log(Level.WARNING, "This may be a mistake: {0}", reason + DECLARATION);
         }
     }
 

@@ -19,7 +19,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  */
 public class AssentTransactionManager extends JtaTransactionManager implements BeanFactoryAware {
     private final transient AssentJta jta;
-    private final transient MonitorCheck monitors = new MonitorCheck();
+    private final transient MonitorCheck monitors = new MonitorCheck(MonitorCheck.LIBRARY);
     private transient ListableBeanFactory beans;
 
     private record Suspended(Object transaction, Map<Object, Object> views) {

@@ -90,9 +90,7 @@ final class JoinedMethods implements TransactionSynchronization {
         if (to != null && usesSessions()) {
             sessions.enterMethod(to.readOnly, from == null);
         }
-        if (!jta.getRollbackOnly()) {
-            jta.noteMethodBoundary();
-        }
+        jta.noteMethodBoundary(to != null);
     }
 
     @Override

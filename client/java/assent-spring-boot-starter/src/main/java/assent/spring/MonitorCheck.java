@@ -10,25 +10,30 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.regex.Pattern;
 
 /**
- * Finds a {@code synchronized} block around a transactional method that takes part in the transaction of a joined request, a step
- * or the guard. That block ends before the commit. The question pauses the JVM, so it follows a method's first calls,
- * and then at most one call a second.
+ * Finds a {@code synchronized} block that ends before the work within it commits: a request, or a transactional method that takes
+ * part in the transaction of a joined request, a step or the guard. The question pauses the JVM, so it follows a method's first
+ * calls, and then at most one call a second.
  */
 final class MonitorCheck {
+    /** The classes that begin those transactions, and the classes that begin any. */
+    static final String LIBRARY = "assent\\.(?:client\\.SpringTransaction|spring\\.(?:web\\.JoinFilter|steps\\.StepScope))";
+    static final String CALLERS = LIBRARY + "|org\\.springframework\\.transaction\\..*";
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final int NAMED_CALLS_MAX = 10;
     /** All calls of a {@code TransactionTemplate} have the same name. */
     private static final int UNNAMED_CALLS_MAX = 500;
     private static final long PAUSE_NS = 1_000_000_000;
-    /** The classes that begin those transactions. */
-    private static final Pattern OWNERS = Pattern.compile(
-            "assent\\.(?:client\\.SpringTransaction|spring\\.(?:web\\.JoinFilter|steps\\.StepScope))");
 
+    private final Pattern owners;
     private final Map<String, Integer> calls = new ConcurrentHashMap<>();
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
     private volatile long due = System.nanoTime();
 
-    /** Call it when the method begins. {@code name} may be null. */
+    MonitorCheck(String owners) {
+        this.owners = Pattern.compile(owners);
+    }
+
+    /** Call it within the block. {@code name} may be null. */
     void check(String name) {
         int limit = name == null ? UNNAMED_CALLS_MAX : NAMED_CALLS_MAX;
         if (calls.merge(String.valueOf(name), 1, (count, one) -> Math.min(count, limit) + one) > limit
@@ -41,14 +46,14 @@ final class MonitorCheck {
         ThreadInfo thread = ManagementFactory.getThreadMXBean().getThreadInfo(ids, true, false)[0];
         StackTraceElement[] stack = thread == null ? new StackTraceElement[0] : thread.getStackTrace(); // a virtual thread
         int owner = 0;
-        while (owner < stack.length && !OWNERS.matcher(stack[owner].getClassName()).matches()) {
+        while (owner < stack.length && !owners.matcher(stack[owner].getClassName()).matches()) {
             owner++;
         }
         for (MonitorInfo monitor : owner == stack.length ? new MonitorInfo[0] : thread.getLockedMonitors()) {
             StackTraceElement frame = monitor.getLockedStackFrame();
             if (frame != null && monitor.getLockedStackDepth() < owner && !frame.getClassName().startsWith("org.springframework.")
                     && warned.add(frame.getClassName() + "." + frame.getMethodName())) {
-                LOG.log(Level.WARNING, "The synchronized block at {0} ends before its transactional method commits, because that "
+                LOG.log(Level.WARNING, "The synchronized block at {0} ends before the work within it commits, because that "
                         + "is part of a joined request, a step or an effect of the guard. The next thread misses its writes. "
                         + "Lock the rows in the database instead", frame);
             }

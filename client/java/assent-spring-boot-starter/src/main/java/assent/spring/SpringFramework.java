@@ -22,7 +22,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * @param stickyRouting the application relies on a routing data source keeping its first target in a transaction
  */
 record SpringFramework(AssentJta jta, String localManager, boolean sideManager, boolean stickyRouting, boolean isStrict,
-        WorkerWrites workerWrites) implements Framework, WriteRule {
+        boolean hasCache, MonitorCheck monitors, WorkerWrites workerWrites) implements Framework, WriteRule {
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final AtomicBoolean WARNED = new AtomicBoolean();
     private static final AtomicBoolean WARNED_OF_QUERY = new AtomicBoolean();
@@ -65,6 +65,11 @@ record SpringFramework(AssentJta jta, String localManager, boolean sideManager, 
     @Override
     public void noteJoinedWrite() {
         Mappers.clearCaches();
+    }
+
+    @Override
+    public void noteRemoteWrite() {
+        monitors.check(TransactionSynchronizationManager.getCurrentTransactionName());
     }
 
     @Override

@@ -8,6 +8,7 @@ import java.util.Map;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.SmartInitializingSingleton;
+import org.springframework.cache.CacheManager;
 import org.springframework.transaction.TransactionManager;
 import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.util.ReflectionUtils;
@@ -46,6 +47,7 @@ final class TransactionManagerCheck implements SmartInitializingSingleton {
         DataSource primary = beans.getBeanProvider(DataSource.class).getIfUnique();
         boolean side = managers.values().stream().allMatch(manager -> isSideManager(manager, primary));
         jta.setFramework(new SpringFramework(jta, localManager, side, properties.stickyRouting(), properties.strict(),
+                beans.getBeanNamesForType(CacheManager.class, true, false).length > 0, new MonitorCheck(MonitorCheck.CALLERS),
                 beans.getBean(ForeignPools.class).workerWrites()));
         if (BootClasses.HAS_HIBERNATE && !properties.stickyRouting()) {
             RoutedEntities.install(jta, beans);

@@ -4,8 +4,6 @@ import java.util.function.Supplier;
 
 /** Not part of the API. Tells assent's transaction manager, through a framework, that the guard begins a transaction. */
 public final class GuardBegin {
-    /** Begins the guard's statements, each of which it prepares and runs at once with {@code execute()}. */
-    public static final String SQL_MARK = "/* assent guard */ ";
     private static final ThreadLocal<Boolean> RUNNING = new ThreadLocal<>();
 
     private GuardBegin() {

@@ -29,6 +29,15 @@ public interface Framework {
     default void noteJoinedWrite() {
     }
 
+    /** A request of this thread has voted with writes, which commit with the thread's transaction. */
+    default void noteRemoteWrite() {
+    }
+
+    /** Whether the application has caches that know nothing of transactions. */
+    default boolean hasCache() {
+        return false;
+    }
+
     /** This thread has no JTA transaction, and sends a request that may change data to a listed service. Throws to refuse. */
     default void noteOutsideCall(String origin) {
     }

@@ -1,12 +1,13 @@
 package assent.spring.steps;
 
 import assent.client.Call;
-import assent.client.internal.GuardBegin;
+import assent.client.internal.OwnSql;
 import assent.jta.StepTransactions.Changes;
-import java.sql.PreparedStatement;
+import java.sql.Connection;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Function;
 import org.springframework.jdbc.core.JdbcTemplate;
 
 /**
@@ -23,13 +24,8 @@ final class CompensationCheck {
     void recordStep(BoundStep step, String xid, String branch, Changes changes) {
         if (changes.written() != Changes.ALL && calls.merge(List.of(step.method.name, changes.written()), 1,
                 (count, one) -> Math.min(count, CALLS_MAX) + one) <= CALLS_MAX) {
-            new JdbcTemplate(step.dataSource).execute(GuardBegin.SQL_MARK
-                    + "update assent_branch set token = ? where xid = ? and branch = ?", (PreparedStatement statement) -> {
-                        statement.setLong(1, IS_KNOWN | changes.written());
-                        statement.setString(2, xid);
-                        statement.setString(3, branch);
-                        return statement.execute();
-                    });
+            run(step, jdbc -> jdbc.update("update assent_branch set token = ? where xid = ? and branch = ?",
+                    IS_KNOWN | changes.written(), xid, branch));
         }
     }
 
@@ -38,12 +34,18 @@ final class CompensationCheck {
         if (changes.written() == 0 && changes.missedRows()) {
             doubt.warn("its " + call.op() + " has matched no row, but counts as done. Throw or return false to have it repeated");
         } else if (call.op().equals("cancel") && changes.written() != 0 && changes.written() != Changes.ALL) {
-            long token = new JdbcTemplate(step.dataSource).queryForObject(
-                    "select token from assent_branch where xid = ? and branch = ?", Long.class, call.xid(), call.branch());
+            long token = run(step, jdbc -> jdbc.queryForObject(
+                    "select token from assent_branch where xid = ? and branch = ?", Long.class, call.xid(), call.branch()));
             if (token == IS_KNOWN || token > IS_KNOWN && (changes.modified() & ~token) != 0) {
                 doubt.warn("its compensation changes a table that the step has not written. If the step has declined, it must "
                         + "throw. The steps and listed services that it calls are undone without its compensation");
             }
         }
+    }
+
+    /** The guard row has declared PostgreSQL's fence, so these statements need not use {@code execute()}. */
+    private static <T> T run(BoundStep step, Function<JdbcTemplate, T> work) {
+        JdbcTemplate jdbc = new JdbcTemplate(step.dataSource);
+        return jdbc.execute((Connection ignored) -> OwnSql.GUARD.run(() -> work.apply(jdbc)));
     }
 }

@@ -2,6 +2,7 @@ package assent.spring.steps;
 
 import assent.client.Call;
 import assent.client.Guard;
+import assent.client.internal.OwnSql;
 import assent.jta.AssentJta;
 import assent.jta.StepTransactions;
 import assent.jta.internal.WorkerWrites;
@@ -74,7 +75,7 @@ final class StepScope {
             String resource = transactions.findResource(step.dataSource);
             step.method.require(resource != null, "its data source does not lead to a pool of assent");
             if (!ready.containsKey(resource)) {
-                ready.put(resource, createRows(resource, step.dataSource));
+                ready.put(resource, OwnSql.OTHER.run(() -> createRows(resource, step.dataSource)));
             }
             return ready.get(resource);
         } catch (SQLException e) {

@@ -15,6 +15,7 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
+import java.util.Objects;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.springframework.core.Ordered;
 import org.springframework.web.filter.OncePerRequestFilter;
@@ -23,6 +24,7 @@ import org.springframework.web.filter.OncePerRequestFilter;
 final class JoinFilter extends OncePerRequestFilter implements Ordered {
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final int REFUSAL_CHARACTERS_MAX = 500;
+    private static final String PATTERN = "org.springframework.web.servlet.HandlerMapping.bestMatchingPattern";
 
     /** Null if joining is off. The handler must not run then, because its work would commit by itself. */
     private final AssentPropagation propagation;
@@ -82,6 +84,7 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
             joined = propagation.join(header, request.getHeader(AssentPropagation.CLUSTER_HEADER), request.getMethod(),
                     listTargets(request));
             joined.noteWrittenTables(request.getHeader(AssentPropagation.WRITTEN_TABLES_HEADER));
+            joined.setRoute(() -> request.getMethod() + " " + Objects.toString(request.getAttribute(PATTERN), "(no route)"));
             JoinedResponse buffer = new JoinedResponse(request, response, joined);
             try {
                 handle(joined, request, buffer, chain);

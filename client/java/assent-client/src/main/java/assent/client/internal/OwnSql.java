@@ -1,0 +1,33 @@
+package assent.client.internal;
+
+import java.sql.SQLException;
+
+/** Not part of the API. Tells the pools, through any wrapper of a connection, that the thread runs the library's own SQL. */
+public enum OwnSql {
+    /** The guard's statements, which are no work of the application. Each is prepared and run at once with {@code execute()}. */
+    GUARD,
+    /** The others. Their writes, such as a message in the outbox, count as the application's. */
+    OTHER;
+
+    private static final ThreadLocal<OwnSql> RUNNING = new ThreadLocal<>();
+
+    /** It must not call the application. */
+    public interface Work<T> {
+        T run() throws SQLException;
+    }
+
+    public <T> T run(Work<T> work) throws SQLException {
+        OwnSql outer = RUNNING.get();
+        RUNNING.set(this);
+        try {
+            return work.run();
+        } finally {
+            RUNNING.set(outer);
+        }
+    }
+
+    /** Null for a statement of the application. */
+    public static OwnSql find() {
+        return RUNNING.get();
+    }
+}
