@@ -168,17 +168,16 @@ record LateCommitChecks(Service s) {
                     : select + " lock in share mode");
             write.run();
         }));
-        Code first = () -> s.jdbc().queryForList(select);
+        Code first = isPostgresql ? () -> s.jdbc().execute("set local search_path = public")
+                : () -> s.jdbc().queryForList(select);
         Code second = () -> {
             s.jdbc().queryForList(select);
             write.run();
         };
-        if (!isPostgresql) {
-            assertRefused("from the snapshot", () -> join(() -> {
-                s.run(true, first);
-                s.run(true, second);
-            }));
-        }
+        assertRefused(isPostgresql ? "SET LOCAL" : "from the snapshot", () -> join(() -> {
+            s.run(true, first);
+            s.run(true, second);
+        }));
         join(() -> s.run(true, () -> {
             first.run();
             second.run();
@@ -201,7 +200,7 @@ record LateCommitChecks(Service s) {
         Code read = () -> mapper.read(account);
         Code update = () -> s.jdbc().update("update account set balance = balance + 1 where id = ?", account);
         Code method = () -> s.stock.add(account, 1, Way.JDBC);
-        Code setting = () -> s.run(true, () -> s.jdbc().execute(isPostgresql ? "set local search_path = public" : "set @a = 1"));
+        Code setting = () -> s.run(true, () -> s.jdbc().execute(isPostgresql ? "set lock_timeout = 0" : "set @a = 1"));
         Code step = () -> s.stock.take(openAccount(s.database), 1, Way.JDBC);
         for (List<Code> parts : List.of(List.of(method, method), List.of(update, update), List.of(read, update),
                 List.of(read, method), List.of(method, read), List.of(setting, method))) {

@@ -88,6 +88,13 @@ record UnseenWriteChecks(Service s, Service reader) {
             });
             if (s.database.startsWith("jdbc:postgresql")) {
                 s.run(true, () -> send(() -> s.jdbc().update("insert into entry values (2)"), read));
+            } else {
+                assertRefused("from the snapshot", () -> s.run(true, () -> send(() -> s.run(true, () -> {
+                    read.run();
+                    runApart(TransactionDefinition.PROPAGATION_REQUIRES_NEW, () -> s.stock.add(other, 0, Way.JDBC));
+                    read.run();
+                    write.run();
+                }))));
             }
             assertEquals(List.of(6L, 1L), List.of(readBalance(s.database, account), readBalance(s.database, other)));
         } finally {

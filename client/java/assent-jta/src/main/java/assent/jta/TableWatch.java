@@ -39,6 +39,7 @@ final class TableWatch {
     /** MariaDB and MySQL release shared locks at the prepare, and the locks of a session at its end. */
     private static final Pattern MYSQL_BRIEF_LOCKS = Pattern.compile("(?i)for share|share mode|\\bget_lock");
     private static final Pattern POSTGRESQL_BRIEF_LOCKS = Pattern.compile("(?i)advisory_unlock");
+    private static final Pattern LOCAL_SETTING = Pattern.compile(Jdbc.LEADING + "(?:set\\s+local\\b|select.*set_config.*true)");
     private static final String EXPLICIT_LOCKS = "select from pg_catalog.pg_locks where pid = pg_backend_pid() and (locktype = "
             + "'advisory' or mode in ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock') and locktype = 'relation') "
             + "and current_setting('transaction_read_only') = 'off'";
@@ -64,6 +65,11 @@ final class TableWatch {
     /** The transaction's count of method boundaries at the first query, and whether another query has followed a later one. */
     private int firstQuery;
     private boolean hasQueriedAgain;
+    /** Work that has suspended it has written to its database since its first query. */
+    private boolean hasLaterWrite;
+    /** That count at its last SET LOCAL, and whether a statement has followed a later boundary. */
+    private int lastSetting = Integer.MAX_VALUE;
+    private boolean usedOldSetting;
     /** These are estimates from the statements and their results. */
     private boolean hasQueried;
     private boolean hasChangedRows;
@@ -115,9 +121,14 @@ final class TableWatch {
         hasLocked |= takesLock;
         hasBriefLock |= hasLocked && sql != null
                 && (session.isPostgresql() ? POSTGRESQL_BRIEF_LOCKS : MYSQL_BRIEF_LOCKS).matcher(sql).find();
-        hasQueriedAgain |= isQuery && !takesLock && firstQuery < transaction.boundaries;
+        hasQueriedAgain |= isQuery && !takesLock && (firstQuery < transaction.boundaries || hasLaterWrite);
+        if (transaction.completion.isNested() && session.isPostgresql() && sql != null
+                && LOCAL_SETTING.matcher(sql).lookingAt()) {
+            lastSetting = transaction.boundaries;
+        }
+        usedOldSetting |= lastSetting < transaction.boundaries;
         if (changes) {
-            unseen.noteWrite(transaction);
+            unseen.noteWrite(transaction, resource);
         } else if (isQuery && transaction.completion.branches().size() > 1) {
             transaction.listTableWatches().forEach(each -> each.mayGuardRead |= each != this && each.hasChangedRows);
         }
@@ -153,6 +164,10 @@ final class TableWatch {
 
     boolean hasChangedRows() {
         return hasChangedRows;
+    }
+
+    void noteLaterWrite() {
+        hasLaterWrite |= hasQueried;
     }
 
     /** How likely its locks protect work in another database, from 0 to 2. */
@@ -255,10 +270,13 @@ final class TableWatch {
             unseen.warn(transaction, "may rely on its locks at " + resource.name() + " for a write in another database, but the "
                     + "cluster commits them in any order. Lock each row in its own database");
         }
-        if (hasQueriedAgain && (!session.isPostgresql() || transaction.isolation() != null) && keepsSnapshot()) {
+        if (hasQueriedAgain && (hasLaterWrite || !session.isPostgresql() || transaction.isolation() != null) && keepsSnapshot()) {
             unseen.report("a joined request reads " + resource.name() + " from the snapshot of an earlier method or query, and "
                     + "may overwrite what has been committed since. Make the handler one @Transactional method that locks its "
                     + "rows, or give the database the isolation level READ COMMITTED");
+        } else if (usedOldSetting) {
+            unseen.report("a joined request uses " + resource.name() + " with the SET LOCAL of an earlier method, which lasts "
+                    + "until the request ends. Repeat the setting in each method");
         } else if (transaction.localTransactions > 1 && transaction.route != null) {
             unseen.warn(transaction, "writes, and has several local transactions. They become one that commits with the caller, "
                     + "so snapshots, settings, locks, caches and now() last from one into the next. Make the handler one "

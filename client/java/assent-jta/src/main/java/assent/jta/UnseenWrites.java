@@ -131,14 +131,18 @@ final class UnseenWrites {
             compare(listHidden(null), resource, session, listWords(sql));
         }
         if (Jdbc.startsWithWrite(sql)) {
-            noteWrite(null);
+            noteWrite(null, resource);
         }
     }
 
     /** The application writes in {@code transaction}, which may be null. */
-    void noteWrite(GlobalTransaction transaction) {
+    void noteWrite(GlobalTransaction transaction, Resource resource) {
         GlobalTransaction request = findSuspendedRequest(transaction);
         if (request != null) {
+            Pool.Lease lease = request.completion.findLease(resource);
+            if (lease != null) {
+                lease.tables().noteLaterWrite();
+            }
             warn(request, "writes outside its transaction, as with REQUIRES_NEW. That write stays if the caller rolls back, so "
                     + "an idempotency key there makes the retry skip the work. Write it in the request's transaction");
         }
