@@ -471,10 +471,10 @@ static void no_election_makes_a_conflict(void **state)
 
 /* ---- participants nobody should have ---- */
 
-static void commit_at(const char *xid, const char *at)
+static void commit_at(const char *xid, const char *at, int timeout_ms)
 {
     json_t *branch = branch_of("b", at);
-    json_object_set_new(branch, "timeoutMs", json_integer(200));
+    json_object_set_new(branch, "timeoutMs", json_integer(timeout_ms));
     json_decref(cluster_must(&c, "POST", "/transaction/begin",
                              json_pack("{s:s, s:i, s:i, s:i, s:[o]}", "xid", xid, "timeoutMs", 600000,
                                        "retryBaseMs", 200, "retryCapMs", 400, "branches", branch)));
@@ -511,11 +511,11 @@ static void rude_participants_hold_up_themselves_alone(void **state)
     for (int i = 0; i < N; i++) {
         snprintf(at, sizeof(at), "http://127.0.0.1:%u/%s", rude, paths[i]);
         snprintf(xid, sizeof(xid), "rude-%s", paths[i]);
-        commit_at(xid, at);
+        commit_at(xid, at, 200);
     }
-    commit_at("rude-nowhere", "http://no-such-host.invalid/");
+    commit_at("rude-nowhere", "http://no-such-host.invalid/", 200);
     snprintf(at, sizeof(at), "http://127.0.0.1:%u/flood", rude);
-    commit_at("rude-flood", at);
+    commit_at("rude-flood", at, PATIENCE_MS); /* the node reads 16 MiB before it stops */
     for (int i = 0; i < 20; i++) {
         snprintf(xid, sizeof(xid), "polite-%d", i);
         json_decref(cluster_must(&c, "POST", "/transaction/saga", saga(xid, "01")));
