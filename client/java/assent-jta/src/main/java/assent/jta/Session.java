@@ -444,7 +444,7 @@ final class Session implements InvocationHandler {
      * would execute a ROLLBACK within a script and commit the rest, so such a script is refused here.
      */
     private void inspect(String sql) throws SQLException {
-        if (sql == null) {
+        if (sql == null || OwnSql.find() == OwnSql.GUARD) {
             return;
         }
         Pool.Lease branch = lease;
