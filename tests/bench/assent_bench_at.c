@@ -54,7 +54,10 @@ static void pq_close(void *conn)
 
 static void *my_open(const struct bank *b)
 {
-    return bank_my(b);
+    MYSQL *conn = bank_my(b);
+    if (mysql_set_server_option(conn, MYSQL_OPTION_MULTI_STATEMENTS_ON) != 0) /* as in a plan of enrolment */
+        bench_die("%s", mysql_error(conn));
+    return conn;
 }
 
 static void my_run(void *conn, const char *sql)
