@@ -143,7 +143,7 @@ test-thread: build-thread ## run the tests labelled `threads` with TSan
 	@status=0; $(call run_tests,thread) -L threads || status=1; $(call summarize,thread); exit $$status
 
 .PHONY: figures
-figures: ## measure all figures of docs/reference/performance.md (90 minutes on an idle machine; PARTS=sustained; DTM_SERVER=/path/to/dtm)
+figures: ## measure all figures of docs/reference/performance.md (80 minutes on an idle machine; PARTS=sustained; DTM_SERVER=/path/to/dtm)
 	@deploy/setup.sh build guard test integration
 	@$(call preset,release)
 	@$(call progress,release) assentd assentctl assent-demo assent-bench failover-probe

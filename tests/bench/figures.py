@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the figures of docs/reference/performance.md, and keeps the output of each part in BUILD/figures.
 
-The machine must be idle.  All parts together take about 90 minutes on two cores, and 25 GB in TMPDIR."""
+The machine must be idle.  All parts together take about 80 minutes on two cores, and 20 GB in TMPDIR."""
 import argparse
 import contextlib
 import json
@@ -21,16 +21,15 @@ sys.path.append(str(SOURCES / "tests/lib"))
 from isolation import isolate_network  # noqa: E402
 from processes import until  # noqa: E402
 
-RELEASES = {"0.2.0": "563c213b", "0.3.0": "48c24405"}
+OLD_VERSION, OLD_COMMIT = "0.2.0", "563c213b"
 SHORT_RUNS = ["http --op tick --connections 1", "http --op tick", "http --op tick --connections 256", "http --op current",
               "native --pipeline 4096", "tso --connections 1 --pipeline 16384",
               *(f"txn --op {mode}" for mode in ("saga", "dtm-saga", "saga-empty", "message", "tcc", "xa"))]
 RUNS = 3
 DTM_PORT, REDIS_PORT = 36789, 6379  # in a network namespace of their own
-# Each part's commands.  {bench} is assent-bench, {self} is this program, and {release} is the assentd of version 0.3.0.
+# Each part's commands.  {bench} is assent-bench, and {self} is this program.
 PARTS = {
-    "sustained": ["{bench} steady --part history --payload 512 --rate 3600 --duration 600 --transactions 2000000"
-                  " --than {release}"],
+    "sustained": ["{bench} steady --part history --payload 512 --rate 3600 --duration 600 --transactions 2000000"],
     "archive": ["{bench} steady --part load --payload 512 --duration 300"],
     "requests": ["{self} --compare requests", "{bench} idle --duration 2"],
     "peers": ["{self} --compare peers"],
@@ -40,23 +39,24 @@ PARTS = {
     "databases": ["{bench} databases --duration 3 --runs 1", "tests/java/java.py {build} build/java benchmark 5"],
     "libraries": ["tests/java/java.py {build} build/java bench 4", "tests/python/environment.sh {build}",
                   "{build}/python/venv/bin/python tests/python/bench.py {build} --seconds 8"],
-    "messages": ["tests/bench/outbox.py {build} --seconds 10 --backlog 100000",
-                 "tests/bench/kafka.py {build} --duration 3 --warmup 8"],
+    "messages": [*(f"tests/bench/outbox.py {{build}} --seconds 10 --only {name}"
+                   for name in ("rates", "latency", "outage --nodes 1", "backlog --nodes 1")),
+                 "tests/bench/kafka.py {build} --duration 3 --warmup 14"],
     "security": ["env RUNS=3 SECONDS_EACH=3 tests/bench/closed.sh {build} tls",
                  "env RUNS=3 SECONDS_EACH=3 tests/bench/closed.sh {build} sealing"],
-    "capacity": ["{bench} capacity --part shared --op saga --payload 512 --duration 2",
+    "capacity": ["{bench} capacity --payload 512 --duration 2",
                  "{bench} scale-out --duration 2 --warmup 0.7 --payload 512",
-                 "tests/bench/move.py {build} --nodes 1 --transactions 200000"],
+                 "tests/bench/move.py {build} --nodes 1"],
 }
 
 
-def build_release(build: Path, version: str) -> Path:
+def build_old_version(build: Path) -> Path:
     """Returns its assentd, which is built once from the history."""
-    tree = build / "figures" / version
+    tree = build / "figures" / OLD_VERSION
     program = tree / "build/release/node/assentd"
     if not program.exists():
         tree.mkdir(parents=True, exist_ok=True)
-        archive = subprocess.run(["git", "-C", SOURCES, "archive", RELEASES[version]], check=True, stdout=subprocess.PIPE)
+        archive = subprocess.run(["git", "-C", SOURCES, "archive", OLD_COMMIT], check=True, stdout=subprocess.PIPE)
         subprocess.run(["tar", "-C", tree, "-x"], input=archive.stdout, check=True)
         subprocess.run(["cmake", "--preset", "release"], cwd=tree, check=True, stdout=subprocess.DEVNULL)
         subprocess.run(["ninja", "--quiet", "-C", tree / "build/release", "assentd"], check=True)
@@ -73,9 +73,9 @@ def measure_load(build: Path, load: str, program: Path) -> dict[str, float]:
 
 
 def compare_requests(build: Path) -> None:
-    """Runs each short load on new clusters of this build and of version 0.2.0, by turns."""
-    programs = [build / "node/assentd", build_release(build, "0.2.0")]
-    print(f"{'load':38}{'per second':>11}{'p50 ms':>8}{'p99 ms':>8}{'of 0.2.0':>10}")
+    """Runs each short load on new clusters of this build and of the old version, by turns."""
+    programs = [build / "node/assentd", build_old_version(build)]
+    print(f"{'load':38}{'per second':>11}{'p50 ms':>8}{'p99 ms':>8}{'of ' + OLD_VERSION:>10}")
     for load in SHORT_RUNS:
         runs = [[measure_load(build, load, program) for program in programs] for _ in range(RUNS)]
         rate, p50, p99 = (statistics.median(new[key] for new, _ in runs) for key in ("perSecond", "p50Us", "p99Us"))
@@ -115,8 +115,6 @@ def compare_peers(build: Path) -> int:
 def run_part(build: Path, name: str) -> bool:
     """Returns whether all of its commands succeeded.  A missed target fails a command too."""
     words = {"build": [build], "bench": [build / "tests/bench/assent-bench"], "self": [Path(__file__).resolve(), build]}
-    if any("{release}" in command for command in PARTS[name]):
-        words["release"] = [build_release(build, "0.3.0")]
     succeeded = True
     with open(build / "figures" / f"{name}.txt", "w", encoding="utf-8", buffering=1) as log:
         def report(text: str) -> None:
