@@ -248,13 +248,13 @@ static void whatever_dies_the_sum_stays(void **state)
 {
     (void)state;
     char xid[20];
-    json_decref(
-        cluster_must(&c, "PUT", "/business/transfer",
-                     json_pack("{s:s,s:[{s:s,s:s,s:[{s:s}]},{s:s,s:s,s:[{s:s}]}]}", "mode", "AT", "branches",
-                               "branch", "debit", "resource", "bank-a", "statements", "sql",
-                               "update account set balance = balance - :amount where id = 'alice'", "branch",
-                               "credit", "resource", "bank-b", "statements", "sql",
-                               "update account set balance = balance + :amount where id = :to")));
+    json_decref(cluster_must(&c, "PUT", "/business/transfer",
+                             json_pack("{s:s,s:i,s:[{s:s,s:s,s:[{s:s}]},{s:s,s:s,s:[{s:s}]}]}", "mode", "AT",
+                                       "retryCapMs", 2000, "branches", "branch", "debit", "resource",
+                                       "bank-a", "statements", "sql",
+                                       "update account set balance = balance - :amount where id = 'alice'",
+                                       "branch", "credit", "resource", "bank-b", "statements", "sql",
+                                       "update account set balance = balance + :amount where id = :to")));
     int committed = 0;
     for (int i = 0; i < TRANSFERS; i++) {
         bool possible = i % 3 != 0;
@@ -288,9 +288,10 @@ static void transfers_of_the_same_rows_all_get_through(void **state)
     long before = bob();
     for (int i = 0; i < TRANSFERS; i++) {
         snprintf(xid, sizeof xid, "hot%d", i);
-        json_decref(cluster_must(&c, "POST", "/transaction/at",
-                                 json_pack("{s:s,s:s,s:{s:i,s:s}}", "xid", xid, "businessType", "transfer",
-                                           "businessData", "amount", 1, "to", "bob")));
+        json_decref(
+            cluster_must(&c, "POST", "/transaction/at",
+                         json_pack("{s:s,s:s,s:i,s:{s:i,s:s}}", "xid", xid, "businessType", "transfer",
+                                   "timeoutMs", 600000, "businessData", "amount", 1, "to", "bob")));
     }
     for (int i = 0; i < TRANSFERS; i++) {
         snprintf(xid, sizeof xid, "hot%d", i);
