@@ -160,7 +160,8 @@ class JtaTest {
     @ParameterizedTest
     @CsvSource({"a write; b write, a b", "a read; b read; a write; b write, a b", "a lock; b write, b a",
         "b read; a write; b lock, a b", "b lock; a write, a b", "a advisory; b write, b a", "a write; b read; b write, b a",
-        "b write; a read; a write, a b", "a read; b write; a lock; b read, b a"})
+        "b write; a read; a write, a b", "a read; b write; a lock; b read, b a",
+        "a lock; b write; a read; a write, a b"})
     void locksOutlastTheWorkInAnotherDatabase(String statements, String order) throws Exception {
         open(CLIENT);
         Map<String, String> sql = Map.of("read", "select * from account where id = %d",

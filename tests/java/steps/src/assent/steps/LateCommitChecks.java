@@ -128,7 +128,7 @@ record LateCommitChecks(Service s) {
         int account = openAccount(s.database);
         Object lock = new Object();
         for (boolean aroundStep : List.of(true, false)) {
-            assertEquals(aroundStep ? 0 : 1, collectWarnings("assent.spring", "The synchronized block", () -> join(() -> {
+            assertWarns(s, aroundStep ? null : "the synchronized block", () -> join(() -> {
                 synchronized (lock) {
                     if (aroundStep) {
                         s.stock.runScripted(account, Shop.store(() -> s.run(true, () -> { })), 0);
@@ -136,14 +136,14 @@ record LateCommitChecks(Service s) {
                         s.run(true, () -> s.stock.add(account, 1, Way.JDBC));
                     }
                 }
-            })).size());
+            }));
         }
         for (boolean writes : List.of(false, true)) {
-            assertEquals(writes ? 1 : 0, collectWarnings("assent.spring", "The synchronized block", () -> s.run(true, () -> {
+            assertWarns(s, writes ? "the synchronized block" : null, () -> s.run(true, () -> {
                 synchronized (lock) { // the caller's
                     s.call(s, writes ? () -> s.stock.add(account, 1, Way.JDBC) : () -> { });
                 }
-            })).size());
+            }));
         }
     }
 

@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.Strictness;
 import java.util.Set;
 import java.util.concurrent.CopyOnWriteArraySet;
 import org.springframework.beans.factory.config.BeanFactoryPostProcessor;
@@ -20,7 +21,7 @@ public final class GuardContext
 
     static boolean isStrict() {
         return FACTORIES.stream().flatMap(beans -> beans.getBeanProvider(Environment.class).stream())
-                .anyMatch(environment -> environment.getProperty("assent.strict", Boolean.class, false));
+                .anyMatch(environment -> Strictness.parse(environment.getProperty("assent.strict", "")) != Strictness.FALSE);
     }
 
     @Override

@@ -35,7 +35,8 @@ final class LocalTransaction {
 
     /** Whether {@code assent.strict} is set, as a system property or in a Spring application. */
     static boolean isStrict() {
-        return Boolean.getBoolean("assent.strict") || HAS_SPRING && GuardContext.isStrict();
+        return Boolean.getBoolean("assent.strict") || "all".equalsIgnoreCase(System.getProperty("assent.strict"))
+                || HAS_SPRING && GuardContext.isStrict();
     }
 
     static <T> T runOnConnection(DataSource source, Work<T> work) throws SQLException {

@@ -20,6 +20,7 @@ import jakarta.transaction.TransactionSynchronizationRegistry;
 import jakarta.transaction.UserTransaction;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -64,7 +65,7 @@ public final class AssentJta
     private final ScheduledThreadPoolExecutor timers = new ScheduledThreadPoolExecutor(1, daemons("timeout"));
     private final ScheduledThreadPoolExecutor recoverer = new ScheduledThreadPoolExecutor(1, daemons("recovery"));
     private final Reporter reporter = new Reporter();
-    private final UnseenWrites unseenWrites = new UnseenWrites();
+    private final UnseenWrites unseenWrites = new UnseenWrites(this);
     private final Statistics statistics = new Statistics();
     private final List<PoolDataSource> pools = new ArrayList<>();
     private final List<Consumer<PoolDataSource>> poolObservers = new ArrayList<>();
@@ -192,6 +193,16 @@ public final class AssentJta
     /** Not part of the API. Reports work of a joined request that may be wrong. Throws if that is to be refused. */
     public void reportLateCommit(String reason) {
         unseenWrites.report(reason);
+    }
+
+    /** Declares these kinds of work correct, and no others. They cause neither a warning nor a refusal. */
+    public void setIntendedWork(Collection<DoubtfulWork> kinds) {
+        unseenWrites.setIntended(Set.copyOf(kinds));
+    }
+
+    /** Not part of the API. Warns once of this work, or throws if it is to be refused. */
+    public void reportDoubt(DoubtfulWork kind, String reason) {
+        unseenWrites.warn(kind, reason);
     }
 
     /** Not part of the API. Whether the thread's transaction is that of a joined request, a step or the guard. */

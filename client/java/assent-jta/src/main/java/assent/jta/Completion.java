@@ -14,7 +14,6 @@ import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
-import java.util.Comparator;
 import java.util.Deque;
 import java.util.EnumSet;
 import java.util.HashMap;
@@ -187,11 +186,13 @@ final class Completion {
     void commit(BooleanSupplier stopTimer) throws XAException {
         List<Branch> writers = new ArrayList<>();
         List<Branch> readers = new ArrayList<>();
+        List<Branch> order = List.of();
         Deque<Branch> late = new ArrayDeque<>();
         try {
             children.requireVotes();
             vote(writers, readers, late);
             if (needsTwoPhases(writers) && !isDeferred()) {
+                order = nested ? writers : CommitOrder.arrange(writers, jta.unseenWrites());
                 register(writers);
                 for (Branch branch : writers) {
                     branch.prepare();
@@ -214,7 +215,7 @@ final class Completion {
                 registered.forEach(this::leaveToLeader);
             } else if (needsTwoPhases(writers)) {
                 decide();
-                commitPrepared();
+                commitPrepared(order);
             } else {
                 commitAlone(writers);
             }
@@ -471,10 +472,10 @@ final class Completion {
         }
     }
 
-    private void commitPrepared() throws XAException {
+    private void commitPrepared(List<Branch> order) throws XAException {
         Map<Branch, Ending> endings = new HashMap<>();
         Exception cause = null;
-        for (Branch branch : registered.stream().sorted(Comparator.comparing(Branch::rankForCommit)).toList()) {
+        for (Branch branch : order) {
             Ending ending = branch.finish(true);
             if (branch.application && ending == Ending.PENDING && branch.hasVanished()) {
                 ending = Ending.UNVERIFIED;

@@ -55,8 +55,6 @@ final class GlobalTransaction implements Transaction {
     final Set<String> votedWrites = new HashSet<>();
     /** The authorities of the services whose votes had such tables. */
     final Set<String> writtenServices = new HashSet<>();
-    /** After the vote: whether a branch has chosen a search path or database. */
-    boolean hasChangedSchema;
     /** Null unless it is a joined request whose framework reports its route and its transactional methods. */
     Supplier<String> route;
     /** How often an outermost one of those methods has begun or ended, and whether one is running. */

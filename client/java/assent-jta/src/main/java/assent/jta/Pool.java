@@ -373,7 +373,6 @@ final class Pool {
             }
             stepChecks.verify(vote == Vote.WROTE);
             tables.verify(vote == Vote.WROTE);
-            transaction.hasChangedSchema |= session.hasChangedSchema();
             return vote;
         }
 

@@ -71,6 +71,10 @@ final class StepChecks {
         if (step == null) {
             return;
         }
+        if (session.hasChangedSchema() && step.doubt().losesSchema()) {
+            step.doubt().warn("it has chosen a search path or database, but no StepContext bean passes a tenant on, so its "
+                    + "callbacks may use another one");
+        }
         if (caught != null) {
             step.doubt().report("it or its callback has caught an SQL error with the state " + caught.getSQLState() + ", and "
                     + "then counts as done. Let the exception pass, or roll back to a savepoint");

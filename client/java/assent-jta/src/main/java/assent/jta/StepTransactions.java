@@ -186,11 +186,6 @@ public final class StepTransactions {
             }
         }
 
-        /** After its commit: whether it has chosen a search path or database. */
-        public boolean hasChangedSchema() {
-            return local.hasChangedSchema;
-        }
-
         public void succeed() {
             completion.children().recordVote(branch);
         }

@@ -37,7 +37,7 @@ final class TableWatch {
     private static final Pattern LOCKS =
             Pattern.compile("(?i)for (?:no key )?update|for share|share mode|(?:un|_)lock\\w*\\s*\\(");
     /** MariaDB and MySQL release shared locks at the prepare, and the locks of a session at its end. */
-    private static final Pattern MYSQL_BRIEF_LOCKS = Pattern.compile("(?i)for share|share mode|\\bget_lock");
+    private static final Pattern MYSQL_BRIEF_LOCKS = Pattern.compile("(?i)(for share|share mode)|\\bget_lock");
     private static final Pattern POSTGRESQL_BRIEF_LOCKS = Pattern.compile("(?i)advisory_unlock");
     private static final Pattern LOCAL_SETTING = Pattern.compile(Jdbc.LEADING + "(?:set\\s+local\\b|select.*set_config.*true)");
     private static final String EXPLICIT_LOCKS = "select from pg_catalog.pg_locks where pid = pg_backend_pid() and (locktype = "
@@ -75,8 +75,9 @@ final class TableWatch {
     private boolean hasChangedRows;
     private boolean hasLocked;
     private boolean hasBriefLock;
-    /** Another database was read while it held the locks of its writes. */
-    private boolean mayGuardRead;
+    private boolean hasSharedLock;
+    /** The other branches that have read without a lock of their own while this one held locks, also those of its writes. */
+    private final Set<TableWatch> readUnderLocks = new HashSet<>();
 
     TableWatch(AssentJta jta, Session session, GlobalTransaction transaction, Resource resource, WriteWatch writeWatch) {
         this.jta = jta;
@@ -119,8 +120,13 @@ final class TableWatch {
         }
         boolean takesLock = isQuery && sql != null && LOCKS.matcher(sql).find();
         hasLocked |= takesLock;
-        hasBriefLock |= hasLocked && sql != null
-                && (session.isPostgresql() ? POSTGRESQL_BRIEF_LOCKS : MYSQL_BRIEF_LOCKS).matcher(sql).find();
+        if (hasLocked && sql != null) {
+            Matcher brief = (session.isPostgresql() ? POSTGRESQL_BRIEF_LOCKS : MYSQL_BRIEF_LOCKS).matcher(sql);
+            if (brief.find()) {
+                hasBriefLock = true;
+                hasSharedLock |= session.isMysql() && brief.group(1) != null;
+            }
+        }
         hasQueriedAgain |= isQuery && !takesLock && (firstQuery < transaction.boundaries || hasLaterWrite);
         if (transaction.completion.isNested() && session.isPostgresql() && sql != null
                 && LOCAL_SETTING.matcher(sql).lookingAt()) {
@@ -129,8 +135,13 @@ final class TableWatch {
         usedOldSetting |= lastSetting < transaction.boundaries;
         if (changes) {
             unseen.noteWrite(transaction, resource);
-        } else if (isQuery && transaction.completion.branches().size() > 1) {
-            transaction.listTableWatches().forEach(each -> each.mayGuardRead |= each != this && each.hasChangedRows);
+        }
+        if (transaction.completion.branches().size() > 1 && !takesLock && readsRows(sql, isQuery && !changes)) {
+            for (TableWatch other : transaction.listTableWatches()) {
+                if (other != this && (other.hasLocked || other.hasChangedRows)) {
+                    other.readUnderLocks.add(this);
+                }
+            }
         }
         Set<String> hidden = unseen.listHidden(transaction);
         if (!hidden.isEmpty() && !isPlainInsert(sql) && !StatementWatch.isControl(sql) && !changesRowByKey(sql, result)) {
@@ -145,6 +156,11 @@ final class TableWatch {
                 targets.add(target.group(2).toLowerCase(Locale.ROOT));
             }
         }
+    }
+
+    /** A write reads too, unless it is a simple one, which waits for the locks of its rows. */
+    private static boolean readsRows(String sql, boolean isQuery) {
+        return isQuery || Jdbc.startsWithWrite(sql) && !isPlainInsert(sql) && !SIMPLE_CHANGE.matcher(sql).matches();
     }
 
     private void noteChange(Matcher target, boolean foundRows) {
@@ -172,7 +188,12 @@ final class TableWatch {
 
     /** How likely its locks protect work in another database, from 0 to 2. */
     int rankLocks() {
-        return hasLocked ? 2 : mayGuardRead ? 1 : 0;
+        return hasLocked ? 2 : readUnderLocks.isEmpty() ? 0 : 1;
+    }
+
+    /** Whether its next lock holder would read what {@code other} writes, so that it must commit after that branch. */
+    boolean guards(TableWatch other) {
+        return other.hasChangedRows && readUnderLocks.contains(other);
     }
 
     /** Whether it holds a lock that PostgreSQL grants without a transaction id. */
@@ -249,8 +270,11 @@ final class TableWatch {
         if (transaction.completion.isNested()) {
             verifyRequest(!writes.isEmpty());
         } else if (hasBriefLock && !transaction.votedWrites.isEmpty()) {
-            unseen.warn("a caller's lock at " + resource.name() + " ends before its requests commit, so the lock's next holder "
-                    + "misses their writes. Lock the rows in the called service");
+            unseen.warn(DoubtfulWork.LOCKS, "a caller's lock at " + resource.name() + " ends before its requests commit, so the "
+                    + "lock's next holder misses their writes. Lock the rows in the called service");
+        } else if (hasSharedLock && writesElsewhere()) {
+            unseen.warn(DoubtfulWork.LOCKS, "a shared lock at " + resource.name() + " ends at the prepare, so the lock's next "
+                    + "holder misses the writes in another database. Use SELECT FOR UPDATE");
         }
         if (!writes.isEmpty()) {
             transaction.votedWrites.addAll(writes);
@@ -258,17 +282,21 @@ final class TableWatch {
         }
     }
 
+    private boolean writesElsewhere() {
+        return transaction.listTableWatches().stream().anyMatch(each -> each != this && each.hasChangedRows);
+    }
+
     /** A request that writes commits later than its methods end, and whatever ends with a commit outlives them. */
     private void verifyRequest(boolean wrote) throws SQLException {
-        boolean writesElsewhere = transaction.listTableWatches().stream().anyMatch(each -> each != this && each.hasChangedRows);
+        boolean writesElsewhere = writesElsewhere();
         if (!wrote && !hasChangedRows && !writesElsewhere) {
             return;
         }
         if (hasBriefLock || hasLocked && !wrote && !session.isPostgresql()) {
             reportLock();
         } else if (rankLocks() > 0 && writesElsewhere) {
-            unseen.warn(transaction, "may rely on its locks at " + resource.name() + " for a write in another database, but the "
-                    + "cluster commits them in any order. Lock each row in its own database");
+            unseen.warn(DoubtfulWork.LOCKS, transaction, "may rely on its locks at " + resource.name() + " for a write in "
+                    + "another database, but the cluster commits them in any order. Lock each row in its own database");
         }
         if (hasQueriedAgain && (hasLaterWrite || !session.isPostgresql() || transaction.isolation() != null) && keepsSnapshot()) {
             unseen.report("a joined request reads " + resource.name() + " from the snapshot of an earlier method or query, and "
@@ -278,13 +306,13 @@ final class TableWatch {
             unseen.report("a joined request uses " + resource.name() + " with the SET LOCAL of an earlier method, which lasts "
                     + "until the request ends. Repeat the setting in each method");
         } else if (transaction.localTransactions > 1 && transaction.route != null) {
-            unseen.warn(transaction, "writes, and has several local transactions. They become one that commits with the caller, "
-                    + "so snapshots, settings, locks, caches and now() last from one into the next. Make the handler one "
-                    + "@Transactional method, or use declared steps");
+            unseen.warn(DoubtfulWork.LOCAL_TRANSACTIONS, transaction, "writes, and has several local transactions. They become "
+                    + "one that commits with the caller, so snapshots, settings, locks, caches and now() last from one into the "
+                    + "next. Make the handler one @Transactional method, or use declared steps");
         }
         if (jta.framework().hasCache()) {
-            unseen.warn(transaction, "writes, but Spring's caches neither wait for the commit nor roll back. Do not cache what "
-                    + "joined requests change");
+            unseen.warn(DoubtfulWork.CACHES, transaction, "writes, but Spring's caches neither wait for the commit nor roll "
+                    + "back. Do not cache what joined requests change");
         }
     }
 

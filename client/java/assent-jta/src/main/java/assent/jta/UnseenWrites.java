@@ -35,6 +35,7 @@ final class UnseenWrites {
     private static final Pattern CHECKSUM = Pattern.compile("[0-9a-f]{8}|\\*");
     private static final Pattern WORD = Pattern.compile("[\\p{L}\\d_$]+");
 
+    private final AssentJta jta;
     /** The joined request that this thread serves, even while its transaction is suspended. */
     private final ThreadLocal<GlobalTransaction> requests = new ThreadLocal<>();
     /** The outermost transaction of this thread whose requests have written. */
@@ -42,6 +43,15 @@ final class UnseenWrites {
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
     private final List<BooleanSupplier> caches = new CopyOnWriteArrayList<>();
     private volatile UnseenWritePolicy policy = UnseenWritePolicy.WARN;
+    private volatile Set<DoubtfulWork> intended = Set.of();
+
+    UnseenWrites(AssentJta jta) {
+        this.jta = jta;
+    }
+
+    void setIntended(Set<DoubtfulWork> kinds) {
+        intended = kinds;
+    }
 
     void setPolicy(UnseenWritePolicy chosen) {
         policy = chosen;
@@ -143,8 +153,9 @@ final class UnseenWrites {
             if (lease != null) {
                 lease.tables().noteLaterWrite();
             }
-            warn(request, "writes outside its transaction, as with REQUIRES_NEW. That write stays if the caller rolls back, so "
-                    + "an idempotency key there makes the retry skip the work. Write it in the request's transaction");
+            warn(DoubtfulWork.SEPARATE_WRITES, request, "writes outside its transaction, as with REQUIRES_NEW. That write stays "
+                    + "if the caller rolls back, so an idempotency key there makes the retry skip the work. Write it in the "
+                    + "request's transaction");
         }
     }
 
@@ -178,26 +189,41 @@ final class UnseenWrites {
 
     void report(String reason) {
         String message = reason + DECLARATION;
-        if (policy == UnseenWritePolicy.REFUSE) {
-            AssentException refusal = new AssentException("CONFLICT", message, null);
-            if (requests.get() != null) { // its handler may hide the exception of work that has suspended it
-                requests.get().markForRollback(refusal);
-            }
-            throw refusal;
+        if (policy == UnseenWritePolicy.REFUSE || policy == UnseenWritePolicy.WARN && jta.framework().refusesAllDoubts()) {
+            throw refuse(message);
         } else if (policy == UnseenWritePolicy.WARN && warned.add(message)) {
             AssentJta.LOG.log(Level.WARNING, "Set assent.propagation.unseen-writes=refuse to refuse this: {0}", message);
         }
     }
 
-    /** Once for each route. It never refuses, because programs that work with {@code REFUSE} may cause it. */
-    void warn(GlobalTransaction request, String reason) {
-        warn((request.route == null ? "a joined request " : "the joined request " + request.route.get() + " ") + reason);
+    /** Once for each route. */
+    void warn(DoubtfulWork kind, GlobalTransaction request, String reason) {
+        warn(kind, (request.route == null ? "a joined request " : "the joined request " + request.route.get() + " ") + reason);
     }
 
-    void warn(String reason) {
-        if (policy != UnseenWritePolicy.ALLOW && warned.add(reason)) {
-            AssentJta.LOG.log(Level.WARNING, "This may be a mistake: {0}", reason + DECLARATION);
+    /** Only {@code assent.strict=all} refuses, because programs that work with {@code REFUSE} may cause it. */
+    void warn(DoubtfulWork kind, String reason) {
+        if (policy == UnseenWritePolicy.ALLOW || intended.contains(kind)) {
+            return;
         }
+        String message = reason + ". If the work is correct, add " + kind.formatName() + " to assent.intended";
+        if (jta.framework().refusesAllDoubts()) {
+            AssentException refusal = refuse(message);
+            if (jta.isActive()) { // the application may catch the exception
+                jta.markForRollback(refusal);
+            }
+            throw refusal;
+        } else if (warned.add(message)) {
+            AssentJta.LOG.log(Level.WARNING, "This may be a mistake, which assent.strict=all refuses: {0}", message);
+        }
+    }
+
+    private AssentException refuse(String message) {
+        AssentException refusal = new AssentException("CONFLICT", message, null);
+        if (requests.get() != null) { // its handler may hide the exception of work that has suspended it
+            requests.get().markForRollback(refusal);
+        }
+        return refusal;
     }
 
     private static GlobalTransaction findOwner(GlobalTransaction transaction) {

@@ -1,5 +1,7 @@
 package assent.spring;
 
+import assent.client.internal.Strictness;
+import assent.jta.DoubtfulWork;
 import assent.spring.steps.StepConfiguration.Steps;
 import assent.spring.web.PropagationConfiguration.Propagation;
 import java.time.Duration;
@@ -42,7 +44,8 @@ record AssentProperties(
         String outboxResource,
         OutboxJson.Choice outboxJson,
         @DefaultValue("warn") Outbox.Unlocked outboxUnlocked,
-        boolean strict,
+        @DefaultValue("false") String strict,
+        @DefaultValue List<DoubtfulWork> intended,
         boolean stickyRouting,
         @DefaultValue List<String> outsideDatasources,
         @DefaultValue List<String> writingThreads,
@@ -54,6 +57,18 @@ record AssentProperties(
     private static final Pattern VARIABLE = Pattern.compile("ASSENT_DATASOURCES_([A-Z0-9_]+?)_"
             + "(?:URL|USERNAME|PASSWORD|MAX_?CONNECTIONS|PRIMARY|XA_?DATA_?SOURCE_?CLASS_?NAME|PROPERTIES_.+)",
             Pattern.CASE_INSENSITIVE);
+
+    AssentProperties {
+        strict = Strictness.parse(strict).name();
+    }
+
+    boolean isStrict() {
+        return !strict.equals(Strictness.FALSE.name());
+    }
+
+    boolean refusesAllDoubts() {
+        return strict.equals(Strictness.ALL.name());
+    }
 
     record Database(
             String url,

@@ -83,7 +83,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             jta.noteMethod(() -> !status.isNewTransaction() && !status.isCompleted(), determineTimeout(definition));
         }
         if (status.hasTransaction() && !status.isNewTransaction() && !definition.isReadOnly() && jta.isLibraryTransaction()) {
-            monitors.check(definition.getName());
+            monitors.check(jta, definition.getName());
         }
         if (isInJoinedRequest(status)) {
             JoinedMethods.find(jta, beans).enter(status, definition);

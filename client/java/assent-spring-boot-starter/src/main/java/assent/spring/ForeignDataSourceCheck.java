@@ -23,7 +23,7 @@ final class ForeignDataSourceCheck implements SmartInitializingSingleton {
     ForeignDataSourceCheck(ListableBeanFactory beans, Environment environment) {
         this.beans = beans;
         this.properties = AssentProperties.bind(environment);
-        this.refusesPrimary = properties.strict() || properties.datasourceResource() != null
+        this.refusesPrimary = properties.isStrict() || properties.datasourceResource() != null
                 || AssentProperties.bindDatabases(environment).isEmpty();
     }
 

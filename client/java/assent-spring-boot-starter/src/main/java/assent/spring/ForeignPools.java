@@ -156,7 +156,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     }
 
     boolean refusesWrites() {
-        return properties.strict() || isInJta() && jta.refusesOutsideWrites();
+        return properties.isStrict() || isInJta() && jta.refusesOutsideWrites();
     }
 
     WorkerWrites workerWrites() {

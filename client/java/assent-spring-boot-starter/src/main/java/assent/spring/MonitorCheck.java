@@ -1,11 +1,11 @@
 package assent.spring;
 
-import java.lang.System.Logger.Level;
+import assent.jta.AssentJta;
+import assent.jta.DoubtfulWork;
 import java.lang.management.ManagementFactory;
 import java.lang.management.MonitorInfo;
 import java.lang.management.ThreadInfo;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.regex.Pattern;
 
@@ -18,7 +18,6 @@ final class MonitorCheck {
     /** The classes that begin those transactions, and the classes that begin any. */
     static final String LIBRARY = "assent\\.(?:client\\.SpringTransaction|spring\\.(?:web\\.JoinFilter|steps\\.StepScope))";
     static final String CALLERS = LIBRARY + "|org\\.springframework\\.transaction\\..*";
-    private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final int NAMED_CALLS_MAX = 10;
     /** All calls of a {@code TransactionTemplate} have the same name. */
     private static final int UNNAMED_CALLS_MAX = 500;
@@ -26,7 +25,6 @@ final class MonitorCheck {
 
     private final Pattern owners;
     private final Map<String, Integer> calls = new ConcurrentHashMap<>();
-    private final Set<String> warned = ConcurrentHashMap.newKeySet();
     private volatile long due = System.nanoTime();
 
     MonitorCheck(String owners) {
@@ -34,7 +32,7 @@ final class MonitorCheck {
     }
 
     /** Call it within the block. {@code name} may be null. */
-    void check(String name) {
+    void check(AssentJta jta, String name) {
         int limit = name == null ? UNNAMED_CALLS_MAX : NAMED_CALLS_MAX;
         if (calls.merge(String.valueOf(name), 1, (count, one) -> Math.min(count, limit) + one) > limit
                 && System.nanoTime() - due < 0) {
@@ -51,11 +49,14 @@ final class MonitorCheck {
         }
         for (MonitorInfo monitor : owner == stack.length ? new MonitorInfo[0] : thread.getLockedMonitors()) {
             StackTraceElement frame = monitor.getLockedStackFrame();
-            if (frame != null && monitor.getLockedStackDepth() < owner && !frame.getClassName().startsWith("org.springframework.")
-                    && warned.add(frame.getClassName() + "." + frame.getMethodName())) {
-                LOG.log(Level.WARNING, "The synchronized block at {0} ends before the work within it commits, because that "
-                        + "is part of a joined request, a step or an effect of the guard. The next thread misses its writes. "
-                        + "Lock the rows in the database instead", frame);
+            if (frame != null && monitor.getLockedStackDepth() < owner
+                    && !frame.getClassName().startsWith("org.springframework.")) {
+                Integer count = calls.remove(String.valueOf(name)); // so that a refusal also meets the next call
+                jta.reportDoubt(DoubtfulWork.SYNCHRONIZED_BLOCKS, "the synchronized block in " + frame.getClassName() + "."
+                        + frame.getMethodName() + " ends before the work within it commits, because that is part of a joined "
+                        + "request, a step or an effect of the guard. The next thread misses its writes. Lock the rows in the "
+                        + "database instead");
+                calls.put(String.valueOf(name), count == null ? limit : count);
             }
         }
     }

@@ -22,7 +22,8 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * @param stickyRouting the application relies on a routing data source keeping its first target in a transaction
  */
 record SpringFramework(AssentJta jta, String localManager, boolean sideManager, boolean stickyRouting, boolean isStrict,
-        boolean hasCache, MonitorCheck monitors, WorkerWrites workerWrites) implements Framework, WriteRule {
+        boolean refusesAllDoubts, boolean hasCache, MonitorCheck monitors, WorkerWrites workerWrites)
+        implements Framework, WriteRule {
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final AtomicBoolean WARNED = new AtomicBoolean();
     private static final AtomicBoolean WARNED_OF_QUERY = new AtomicBoolean();
@@ -69,7 +70,7 @@ record SpringFramework(AssentJta jta, String localManager, boolean sideManager, 
 
     @Override
     public void noteRemoteWrite() {
-        monitors.check(TransactionSynchronizationManager.getCurrentTransactionName());
+        monitors.check(jta, TransactionSynchronizationManager.getCurrentTransactionName());
     }
 
     @Override

@@ -46,9 +46,12 @@ final class TransactionManagerCheck implements SmartInitializingSingleton {
         }
         DataSource primary = beans.getBeanProvider(DataSource.class).getIfUnique();
         boolean side = managers.values().stream().allMatch(manager -> isSideManager(manager, primary));
-        jta.setFramework(new SpringFramework(jta, localManager, side, properties.stickyRouting(), properties.strict(),
-                beans.getBeanNamesForType(CacheManager.class, true, false).length > 0, new MonitorCheck(MonitorCheck.CALLERS),
-                beans.getBean(ForeignPools.class).workerWrites()));
+        jta.setFramework(new SpringFramework(jta, localManager, side, properties.stickyRouting(), properties.isStrict(),
+                properties.refusesAllDoubts(), beans.getBeanNamesForType(CacheManager.class, true, false).length > 0,
+                new MonitorCheck(MonitorCheck.CALLERS), beans.getBean(ForeignPools.class).workerWrites()));
+        if (!properties.intended().isEmpty()) {
+            jta.setIntendedWork(properties.intended());
+        }
         if (BootClasses.HAS_HIBERNATE && !properties.stickyRouting()) {
             RoutedEntities.install(jta, beans);
         }

@@ -5,11 +5,14 @@ public interface Doubt {
     /** Throws if such work is to be refused. */
     void report(String reason);
 
-    /** Never refuses: for work that is usually correct, or that is known only after the step has committed. */
+    /** For work that is usually correct. It throws only with {@code assent.strict=all}. */
     void warn(String reason);
 
     /** Whether its compensation assumes that it has changed rows. */
     boolean expectsChange();
+
+    /** Whether it has callbacks, and nothing passes a tenant on to them. */
+    boolean losesSchema();
 
     /** After its method: whether that has returned a value, by which it may have declined. */
     boolean hasReturnedValue();

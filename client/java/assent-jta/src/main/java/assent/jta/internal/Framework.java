@@ -16,6 +16,11 @@ public interface Framework {
         return false;
     }
 
+    /** Whether work is also refused where only its declaration could tell it from a mistake. */
+    default boolean refusesAllDoubts() {
+        return false;
+    }
+
     default WorkerWrites workerWrites() {
         return WorkerWrites.UNDECLARED;
     }

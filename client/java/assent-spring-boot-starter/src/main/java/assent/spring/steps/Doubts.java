@@ -1,6 +1,7 @@
 package assent.spring.steps;
 
 import assent.client.AssentException;
+import assent.jta.AssentJta;
 import assent.jta.internal.Doubt;
 import java.lang.System.Logger.Level;
 import java.util.List;
@@ -11,23 +12,29 @@ import java.util.concurrent.ConcurrentHashMap;
 final class Doubts {
     private static final System.Logger LOG = System.getLogger("assent.spring");
 
+    private final AssentJta jta;
+    private final StepSettings settings;
     private final List<String> reviewed;
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
 
     /** If any names are {@code reviewed}, all other steps are refused. Otherwise each doubt causes one warning. */
-    Doubts(List<String> reviewed) {
-        this.reviewed = reviewed;
+    Doubts(AssentJta jta, StepSettings settings) {
+        this.jta = jta;
+        this.settings = settings;
+        this.reviewed = settings.listReviewed();
     }
 
     /** The doubts of one call of a step or callback. */
     final class Call implements Doubt {
         private final StepMethod step;
+        private final boolean hasCallbacks;
         private final boolean expectsChange;
         private final boolean compensates;
         private boolean hasReturnedValue;
 
-        private Call(StepMethod step, boolean expectsChange, boolean compensates) {
+        private Call(StepMethod step, boolean hasCallbacks, boolean expectsChange, boolean compensates) {
             this.step = step;
+            this.hasCallbacks = hasCallbacks;
             this.expectsChange = expectsChange;
             this.compensates = compensates;
         }
@@ -43,7 +50,9 @@ final class Doubts {
 
         @Override
         public void warn(String reason) {
-            if (!isReviewed(step) && warned.add(describe(step, reason))) {
+            if (jta.framework().refusesAllDoubts()) {
+                report(reason);
+            } else if (!isReviewed(step) && warned.add(describe(step, reason))) {
                 LOG.log(Level.WARNING, "This may be a mistake: {0}", describe(step, reason));
             }
         }
@@ -51,6 +60,11 @@ final class Doubts {
         @Override
         public boolean expectsChange() {
             return expectsChange;
+        }
+
+        @Override
+        public boolean losesSchema() {
+            return hasCallbacks && settings.contexts().isEmpty();
         }
 
         @Override
@@ -69,16 +83,23 @@ final class Doubts {
 
     /** Without a caller, nothing compensates it. */
     Call openStep(StepMethod step, boolean hasCaller) {
-        return new Call(step, hasCaller && !step.alwaysCompensates && !step.cancel.takesResult() && !isReviewed(step), false);
+        return new Call(step, hasCaller,
+                hasCaller && !step.alwaysCompensates && !step.cancel.takesResult() && !isReviewed(step), false);
     }
 
     Call openCallback(StepMethod step, boolean compensates) {
-        return new Call(step, false, compensates);
+        return new Call(step, false, false, compensates);
     }
 
     private void report(StepMethod step, String reason) {
         if (isReviewed(step)) {
             return;
+        } else if (jta.framework().refusesAllDoubts()) {
+            AssentException refusal = new AssentException("CONFLICT", describe(step, reason), null);
+            if (jta.isActive()) { // the application may catch the exception
+                jta.markForRollback(refusal);
+            }
+            throw refusal;
         } else if (!reviewed.isEmpty()) {
             throw new AssentException("CONFLICT", describe(step, reason), null);
         } else if (warned.add(describe(step, reason))) {

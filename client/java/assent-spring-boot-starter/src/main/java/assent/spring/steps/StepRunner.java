@@ -49,7 +49,7 @@ final class StepRunner {
         this.jta = jta;
         this.settings = settings;
         this.transactions = new StepTransactions(jta, settings.keys());
-        this.doubts = new Doubts(settings.listReviewed());
+        this.doubts = new Doubts(jta, settings);
         this.scope = new StepScope(jta, transactions, settings.findManager());
         this.json = new StepJson(settings.listModules());
         transactions.setCallerCheck(PlainCalls::explain);
@@ -108,10 +108,6 @@ final class StepRunner {
             });
             if (StepScope.HAS_JPA) {
                 StepEntities.watchResult(method, result, settings.beans());
-            }
-            if (attempt.hasChangedSchema() && settings.contexts().isEmpty()) {
-                doubt.warn("it has chosen a search path or database, but no StepContext bean passes a tenant on, so its "
-                        + "callbacks may use another one");
             }
             attempt.succeed();
             return result;

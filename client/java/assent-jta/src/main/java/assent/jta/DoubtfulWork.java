@@ -1,0 +1,22 @@
+package assent.jta;
+
+import java.util.Locale;
+
+/** Work that the library cannot tell from a mistake. It causes a warning, unless it is declared as intended. */
+public enum DoubtfulWork {
+    /** A joined request writes, and has several local transactions. */
+    LOCAL_TRANSACTIONS,
+    /** A joined request writes outside its transaction, as with {@code REQUIRES_NEW}. */
+    SEPARATE_WRITES,
+    /** A joined request writes in a service that has Spring's caches. */
+    CACHES,
+    /** A lock in one database may end before the work that it protects is visible in another. */
+    LOCKS,
+    /** A {@code synchronized} block ends before the work within it commits. */
+    SYNCHRONIZED_BLOCKS;
+
+    /** Its spelling in {@code assent.intended}. */
+    String formatName() {
+        return name().toLowerCase(Locale.ROOT).replace('_', '-');
+    }
+}

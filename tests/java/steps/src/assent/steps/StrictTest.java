@@ -1,0 +1,169 @@
+package assent.steps;
+
+import static assent.steps.LateCommitChecks.assertWarns;
+import static assent.steps.Service.CLIENT;
+import static assent.steps.Service.MARIADB;
+import static assent.steps.Service.POSTGRESQL;
+import static assent.steps.Service.openAccount;
+import static assent.steps.Service.readBalance;
+import static assent.steps.StepsTest.assertRefused;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.DynamicTest.dynamicTest;
+import static org.springframework.transaction.TransactionDefinition.PROPAGATION_NOT_SUPPORTED;
+import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
+
+import assent.client.AssentException;
+import assent.jta.DoubtfulWork;
+import assent.steps.Shop.Code;
+import assent.steps.Shop.Way;
+import java.util.EnumSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.stream.Stream;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.DynamicTest;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.TestFactory;
+import org.springframework.jdbc.core.JdbcTemplate;
+
+/** Each kind of doubtful work warns with {@code assent.strict=true}, leaves no row with {@code all}, and can be declared. */
+class StrictTest {
+    private static final Map<String, String> SQL = Map.of("read", "select * from account where id = %d",
+            "lock", "select * from account where id = %d for update",
+            "share", "select * from account where id = %d lock in share mode",
+            "write", "update account set balance = balance + 1 where id = %d",
+            "search", "update account set balance = balance + 1 where id in (select %d)");
+    private static Service warning;
+    private static Service refusing;
+
+    @FunctionalInterface
+    private interface Action {
+        void run(Service service, int account) throws Exception;
+    }
+
+    /** The action runs in a transaction, and adds {@code sum} to the balances. Without a {@code kind} it is beyond doubt. */
+    private record Situation(String name, DoubtfulWork kind, String text, long sum, Action action) {
+    }
+
+    private static final List<Situation> SITUATIONS = List.of(
+            new Situation("two statements", DoubtfulWork.LOCAL_TRANSACTIONS, "several local", 2,
+                    (s, a) -> s.call(s, () -> execute(s, a, "a write; a write"))),
+            new Situation("REQUIRES_NEW", DoubtfulWork.SEPARATE_WRITES, "writes outside", 1,
+                    (s, a) -> writeApart(s, a, PROPAGATION_REQUIRES_NEW)),
+            new Situation("NOT_SUPPORTED", DoubtfulWork.SEPARATE_WRITES, "writes outside", 1,
+                    (s, a) -> writeApart(s, a, PROPAGATION_NOT_SUPPORTED)),
+            new Situation("a cache", DoubtfulWork.CACHES, "Spring's caches", 1,
+                    (s, a) -> s.call(s, () -> execute(s, a, "a write"))),
+            new Situation("a request's lock", DoubtfulWork.LOCKS, "may rely on its locks", 1,
+                    (s, a) -> s.call(s, () -> s.run(true, () -> execute(s, a, "a lock; b write")))),
+            new Situation("a caller's lock", DoubtfulWork.LOCKS, "a caller's lock", 1, (s, a) -> {
+                s.jdbc().queryForList("select pg_advisory_lock(9), pg_advisory_unlock(9)");
+                s.call(s, () -> execute(s, a, "b write"));
+            }),
+            new Situation("a request's monitor", DoubtfulWork.SYNCHRONIZED_BLOCKS, "synchronized block", 1,
+                    (s, a) -> s.call(s, () -> {
+                        synchronized (s) {
+                            s.stock.add(a, 1, Way.JDBC);
+                        }
+                    })),
+            new Situation("a caller's monitor", DoubtfulWork.SYNCHRONIZED_BLOCKS, "synchronized block", 1, (s, a) -> {
+                synchronized (s) {
+                    s.call(s, () -> execute(s, a, "a write"));
+                }
+            }),
+            describe("a lock; b lock; a read; b read; a write; b write", "each of .?bank-a, bank-b"),
+            describe("a lock; b read; b write; a read; a write", "each of .?bank-a, bank-b"),
+            describe("a write; b search; a search", "each of .?bank-a, bank-b"),
+            describe("b share; a write", "a shared lock at bank-b"),
+            describe("a lock; b lock; a write; b write", null),
+            describe("a read; b read; a write; b write", null),
+            describe("a read; a write; b read; b write", null),
+            describe("a lock; b lock; a read; b read; b write", null));
+
+    private static Situation describe(String statements, String text) {
+        return new Situation(statements, text == null ? null : DoubtfulWork.LOCKS, text,
+                statements.split("write|search", -1).length - 1, (s, a) -> execute(s, a, statements));
+    }
+
+    private static void execute(Service service, int account, String statements) {
+        JdbcTemplate second = new JdbcTemplate(service.context.getBean("bank-b", DataSource.class));
+        for (String each : statements.split("; ")) {
+            (each.startsWith("a") ? service.jdbc() : second).execute(SQL.get(each.substring(2)).formatted(account));
+        }
+    }
+
+    private static void writeApart(Service service, int account, int propagation) {
+        service.call(service, () -> new UnseenWriteChecks(service, service).runApart(propagation, () -> {
+            try {
+                execute(service, account, "a write");
+            } catch (AssentException e) {
+                assertEquals("CONFLICT", e.code());
+            }
+        }));
+    }
+
+    private static Service start(String strict) {
+        return new Service(POSTGRESQL, new int[] {Shop.call(Service::findFreePort)}, "assent.datasource-resource=bank-a",
+                "assent.datasources.bank-b.url=" + MARIADB, "shop.cache=true", "assent.strict=" + strict,
+                "assent.intended=caches,synchronized-blocks");
+    }
+
+    @BeforeAll
+    static void startServices() {
+        List.of("bank-a", "bank-b").forEach(name -> CLIENT.post("/resource/" + name + "/test", Map.of()));
+        warning = start("true");
+        refusing = start("all");
+        int account = openAccount(POSTGRESQL);
+        refusing.run(true, () -> refusing.call(refusing, () -> execute(refusing, account, "a write"))); // the property applies
+    }
+
+    @AfterAll
+    static void stopServices() {
+        warning.close();
+        refusing.close();
+    }
+
+    @TestFactory
+    Stream<DynamicTest> theRowsMatchTheSetting() {
+        return SITUATIONS.stream().map(situation -> dynamicTest(situation.name, () -> check(situation)));
+    }
+
+    private static void check(Situation situation) {
+        int account = openAccount(POSTGRESQL, MARIADB);
+        Set<DoubtfulWork> others = situation.kind == null ? Set.of() : EnumSet.complementOf(EnumSet.of(situation.kind));
+        Code strictWork = () -> refusing.run(true, () -> situation.action.run(refusing, account));
+        if (situation.kind != null) {
+            refusing.jta.setIntendedWork(others);
+            assertRefused(situation.text, strictWork::run);
+            assertEquals(0, sumBalances(account));
+        }
+        refusing.jta.setIntendedWork(situation.kind == null ? Set.of() : EnumSet.of(situation.kind, DoubtfulWork.CACHES));
+        assertWarns(refusing, null, strictWork);
+        warning.jta.setIntendedWork(others);
+        assertWarns(warning, situation.text == null ? null : situation.text.replace(".?", "["),
+                () -> warning.run(true, () -> situation.action.run(warning, account)));
+        assertEquals(4 * situation.sum, sumBalances(account));
+    }
+
+    private static long sumBalances(int account) {
+        return readBalance(POSTGRESQL, account) + readBalance(MARIADB, account);
+    }
+
+    @Test
+    void aDoubtfulStepIsRefused() {
+        int account = openAccount(POSTGRESQL);
+        int read = Shop.store(() -> refusing.stock.load(account));
+        assertRefused("changed no row", () -> refusing.run(true, () -> refusing.stock.delegate(read, 0)));
+        int listen = Shop.store(() -> refusing.context.publishEvent(new Shop.Receipt(1, "")));
+        assertRefused("listener", () -> refusing.run(true, () -> refusing.stock.runScripted(account, listen, 0)));
+        assertEquals(0, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void anUnknownValueIsRefused() {
+        assertRefused("false, true or all", () -> start("everything").close());
+    }
+}
