@@ -20,6 +20,7 @@ import java.util.EnumSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.FutureTask;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterAll;
@@ -27,6 +28,8 @@ import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.jdbc.core.JdbcTemplate;
 
 /** Each kind of doubtful work warns with {@code assent.strict=true}, leaves no row with {@code all}, and can be declared. */
@@ -59,6 +62,11 @@ class StrictTest {
                     (s, a) -> s.call(s, () -> execute(s, a, "a write"))),
             new Situation("a request's lock", DoubtfulWork.LOCKS, "may rely on its locks", 1,
                     (s, a) -> s.call(s, () -> s.run(true, () -> execute(s, a, "a lock; b write")))),
+            new Situation("a request's lock around a request", DoubtfulWork.LOCKS, "a write in another service", 1,
+                    (s, a) -> s.call(s, () -> s.run(true, () -> {
+                        execute(s, a, "a lock");
+                        s.call(s, () -> execute(s, a, "b write"));
+                    }))),
             new Situation("a caller's lock", DoubtfulWork.LOCKS, "a caller's lock", 1, (s, a) -> {
                 s.jdbc().queryForList("select pg_advisory_lock(9), pg_advisory_unlock(9)");
                 s.call(s, () -> execute(s, a, "b write"));
@@ -150,6 +158,25 @@ class StrictTest {
 
     private static long sumBalances(int account) {
         return readBalance(POSTGRESQL, account) + readBalance(MARIADB, account);
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"select * from account where id = %d for update", "select pg_advisory_xact_lock(%d)"})
+    void theNextHolderOfACallersLockSeesTheWritesOfItsRequests(String lock) throws Exception {
+        int account = openAccount(POSTGRESQL, MARIADB);
+        refusing.jta.setIntendedWork(Set.of(DoubtfulWork.CACHES));
+        for (long round = 1; round <= 10; round++) {
+            FutureTask<Long> next = new FutureTask<>(() -> {
+                Service.connect(POSTGRESQL).execute(lock.formatted(account));
+                return readBalance(MARIADB, account);
+            });
+            refusing.run(true, () -> {
+                refusing.jdbc().execute(lock.formatted(account));
+                new Thread(next).start();
+                refusing.call(refusing, () -> execute(refusing, account, "b write"));
+            });
+            assertEquals(round, next.get());
+        }
     }
 
     @Test

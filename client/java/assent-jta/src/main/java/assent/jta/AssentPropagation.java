@@ -289,6 +289,7 @@ public final class AssentPropagation {
                 transaction.hiddenWrites.addAll(writes);
                 transaction.votedWrites.addAll(writes);
                 if (!writes.isEmpty()) {
+                    transaction.completion.children().recordWrite();
                     jta.unseenWrites().noteRemoteWrite(transaction, request.uri().getRawAuthority());
                     jta.framework().noteRemoteWrite();
                 }

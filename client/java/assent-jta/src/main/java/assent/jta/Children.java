@@ -35,6 +35,9 @@ final class Children {
     private volatile boolean hasCalls;
     private volatile boolean hasSteps;
     private volatile boolean hasRemoteSteps;
+    private volatile boolean hasWrites;
+    /** The leader has committed all descendants. */
+    private boolean hasCommitted;
     private volatile String escape;
     private volatile String outsideWrite;
 
@@ -58,6 +61,15 @@ final class Children {
     void addStep(String branch) {
         hasSteps = true;
         unvoted.add(branch);
+    }
+
+    void recordWrite() {
+        hasWrites = true;
+    }
+
+    /** Whether a request has voted with writes. */
+    boolean hasWrites() {
+        return hasWrites;
     }
 
     void recordRemoteStep() {
@@ -140,18 +152,27 @@ final class Children {
 
     /** Waits for a limited time until the leader has committed all descendants, and returns the root's {@code outcome}. */
     String awaitCommit(long startNanos) {
+        try {
+            return awaitDescendants(startNanos) ? client.status(xid).outcome() : "";
+        } catch (AssentException e) { // the decision stands
+            AssentJta.LOG.log(Level.DEBUG, "Cannot read the outcome of " + xid, e);
+            return "";
+        }
+    }
+
+    /** The wait of {@link #awaitCommit}. Returns false if the cluster has not responded. */
+    boolean awaitDescendants(long startNanos) {
         long deadline = startNanos + AWAIT_NS;
         try {
-            for (long pause = FIRST_PAUSE_NS; System.nanoTime() - deadline < 0; pause = Math.min(2 * pause, PAUSE_NS_MAX)) {
+            for (long pause = FIRST_PAUSE_NS; !hasCommitted && System.nanoTime() - deadline < 0;
+                    pause = Math.min(2 * pause, PAUSE_NS_MAX)) {
                 LockSupport.parkNanos(pause);
-                if (!hasCommittingDescendant()) {
-                    break;
-                }
+                hasCommitted = !hasCommittingDescendant();
             }
-            return client.status(xid).outcome();
+            return true;
         } catch (AssentException e) { // the decision stands
             AssentJta.LOG.log(Level.DEBUG, "Cannot wait for the transactions within " + xid, e);
-            return "";
+            return false;
         }
     }
 

@@ -215,6 +215,9 @@ final class Completion {
                 registered.forEach(this::leaveToLeader);
             } else if (needsTwoPhases(writers)) {
                 decide();
+                if (children.hasWrites() && branches.stream().anyMatch(Branch::hasLocked)) { // they may protect those writes
+                    children.awaitDescendants(decisionTime);
+                }
                 commitPrepared(order);
             } else {
                 commitAlone(writers);

@@ -182,6 +182,10 @@ final class TableWatch {
         return hasChangedRows;
     }
 
+    boolean hasLocked() {
+        return hasLocked;
+    }
+
     void noteLaterWrite() {
         hasLaterWrite |= hasQueried;
     }
@@ -269,6 +273,10 @@ final class TableWatch {
         List<String> writes = wrote && transaction.completion.isNested() ? listWrites() : List.of();
         if (transaction.completion.isNested()) {
             verifyRequest(!writes.isEmpty());
+            if (hasLocked && transaction.completion.children().hasWrites()) {
+                unseen.warn(DoubtfulWork.LOCKS, transaction, "may rely on its locks at " + resource.name() + " for a write in "
+                        + "another service, but the cluster commits them in any order. Lock the rows in that service");
+            }
         } else if (hasBriefLock && !transaction.votedWrites.isEmpty()) {
             unseen.warn(DoubtfulWork.LOCKS, "a caller's lock at " + resource.name() + " ends before its requests commit, so the "
                     + "lock's next holder misses their writes. Lock the rows in the called service");
