@@ -1,6 +1,6 @@
 /* The timestamp oracle: allocation inside a window, and the command that moves the
  * window's bound. */
-#include "statemachine/clocks/tso.h"
+#include "statemachine/tso.h"
 
 #include <assert.h>
 

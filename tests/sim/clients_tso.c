@@ -13,7 +13,7 @@
 #include "assent/clock.h"
 #include "assent/error.h"
 #include "clients.h"
-#include "statemachine/clocks/tso.h"
+#include "statemachine/tso.h"
 
 #define RANGES_MAX 16384
 

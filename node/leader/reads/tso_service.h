@@ -5,7 +5,7 @@
 
 #include "node/leader/reads/read_gate.h"
 #include "raftlog/raftlog.h"
-#include "statemachine/clocks/tso.h"
+#include "statemachine/tso.h"
 
 struct node;
 struct tso_wait;

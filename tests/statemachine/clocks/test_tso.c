@@ -2,7 +2,7 @@
  * clocks do. */
 #include "assent/clock.h"
 #include "clock_case.h"
-#include "statemachine/clocks/tso.h"
+#include "statemachine/tso.h"
 
 #define T0 1700000000000ull
 
