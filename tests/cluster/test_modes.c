@@ -230,6 +230,49 @@ static void what_has_nothing_to_call_is_refused_by_name(void **state)
     passed = true;
 }
 
+static void a_list_takes_numbers(void **state)
+{
+    char url[48];
+    const struct assent_step steps[] = {{.action_url = url}, {.action_url = url}};
+    const struct assent_saga_options concurrent = {.concurrent = true};
+    (void)state;
+    snprintf(url, sizeof url, "http://127.0.0.1:%u/none", c.nodes[0].http);
+    struct assent_request *r = assent_saga_request(NULL, &concurrent, steps, 2);
+    struct assent_request *second = assent_request_object_at(r, "steps", 1);
+    assert_int_equal(assent_request_add_uint(second, "timeoutMs", 0), ASSENT_INVALID);
+    assert_int_equal(assent_request_add_uint(second, "after", 0), ASSENT_OK);
+    assert_int_equal(assent_call(client, r, 0, NULL), ASSENT_OK);
+    assert_int_equal(assent_request_add_uint(second, "after", 2), ASSENT_OK); /* there is no such step */
+    assert_int_equal(assent_call(client, r, 0, NULL), ASSENT_INVALID);
+    assent_request_close(r);
+    passed = true;
+}
+
+static void a_prepared_id_is_resolved(void **state)
+{
+    struct assent_resolution resolution;
+    char address[32];
+    (void)state;
+    snprintf(address, sizeof address, "127.0.0.1:%u", c.nodes[0].http); /* no database has to respond */
+    json_decref(cluster_must(&c, "PUT", "/resource/bank",
+                             json_pack("{ss ss ss ss}", "kind", "postgresql", "address", address, "database",
+                                       "bank", "user", "assent")));
+    json_t *begun = cluster_must(&c, "POST", "/transaction/begin",
+                                 json_pack("{ss ss s[{ss ss}]}", "xid", "x", "mode", "XA", "branches",
+                                           "branch", "debit", "resource", "bank"));
+    const char *id = json_string_value(json_object_get(json_object_get(begun, "preparedIds"), "debit"));
+    assert_int_equal(assent_txn_resolve_prepared(client, id, &resolution), ASSENT_OK);
+    assert_int_equal(resolution.decision, ASSENT_DECISION_WAIT);
+    assert_int_equal(assent_txn_rollback(client, "x", NULL), ASSENT_OK);
+    assert_int_equal(assent_txn_resolve_prepared(client, id, &resolution), ASSENT_OK);
+    assert_int_equal(resolution.decision, ASSENT_DECISION_ROLLBACK);
+    assert_false(resolution.presumed);
+    assert_int_equal(assent_txn_resolve_prepared(client, id, NULL), ASSENT_INVALID);
+    assert_int_equal(assent_txn_resolve_prepared(client, "other", &resolution), ASSENT_INVALID);
+    json_decref(begun);
+    passed = true;
+}
+
 int main(void)
 {
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -239,6 +282,8 @@ int main(void)
         T(a_step_has_a_result),
         T(a_request_can_be_extended),
         T(what_has_nothing_to_call_is_refused_by_name),
+        T(a_list_takes_numbers),
+        T(a_prepared_id_is_resolved),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
