@@ -273,13 +273,15 @@ end $$
 create or replace function assent_at.find_unrecorded(for_rows oid[]) returns regclass[] language plpgsql
 set search_path = pg_catalog, pg_temp as $$
 begin
-    return array(select w from (select c.oid::regclass w from unnest(for_rows) l join pg_class c on c.oid = l
+    -- OFFSET 0 keeps the planner from reading whole catalogs.  If it knew the array's length, it would plan every call anew.
+    return array(select w from (select c.oid::regclass w from unnest((select for_rows)) l
+        cross join lateral (select oid, relkind, relpersistence, relnamespace from pg_class where oid = l offset 0) c
         where c.relkind in ('r', 'f') and c.relpersistence <> 't'
         and c.relnamespace not in ('assent_at'::regnamespace, 'pg_catalog'::regnamespace)
         and (c.relkind = 'f' or not current_setting('track_counts')::boolean or assent_at.count_writes(c.oid) > 0)
         and not exists (select from pg_trigger t where t.tgrelid = c.oid
                         and (t.tgenabled = 'A' or t.tgenabled = 'O' and current_setting('session_replication_role') <> 'replica')
-                        and t.tgname in ('RI_assent_at_capture', 'RI_assent_at_logged')) offset 0) u
+                        and t.tgname in ('RI_assent_at_capture', 'RI_assent_at_logged') offset 0) offset 0) u
         where not assent_at.is_exempt(w));
 end $$
 --//
@@ -444,8 +446,9 @@ begin
     locks := assent_at.read_locks();
     -- The user's deferred triggers were queued after this one.  They may write too, and queue others, so the check goes to the
     -- end of the queue until their tables have had no further write.
-    select sum(assent_at.count_writes(l)) into queued from unnest(locks.for_rows) l join pg_trigger t on t.tgrelid = l
-        where t.tgdeferrable and not t.tgisinternal and t.tgfoid <> 'assent_at.check_commit'::regproc;
+    select sum(assent_at.count_writes(l)) into queued from unnest((select locks.for_rows)) l cross join lateral (
+        select from pg_trigger t where t.tgrelid = l and t.tgdeferrable and not t.tgisinternal
+        and t.tgfoid <> 'assent_at.check_commit'::regproc offset 0) t; -- for the form of this query see find_unrecorded()
     if queued <> coalesce(current_setting(progress, true), '') then
         perform set_config(progress, queued, true);
         perform assent_at.queue_check(new.xid, new.branch, false);
