@@ -498,7 +498,7 @@ begin
     declare b varchar(128) charset utf8mb4 collate utf8mb4_nopad_bin default @assent_at_branch;
     declare seen longtext charset utf8mb4;
     declare target varchar(64) charset utf8mb4;
-    declare all_writes, all_changes, surplus, changes, undone, temporaries, records, slack, altered bigint;
+    declare all_writes, all_changes, surplus, changes, undone, temporaries, records, slack, altered, own_changes bigint;
     declare direct, explained, changes_keys bool;
     declare allowed int;
     declare no_triggers bool default false;
@@ -553,11 +553,20 @@ begin
     end if;
 --end
     update assent_at_branch set calls = verdict where xid = x and branch = b and calls >= 0 and calls <> verdict;
+--if mariadb
+    -- Reading the counters takes long.  A plain first check has written only that row, and perhaps the note that follows.
+    set own_changes = if(surplus > 0 or changes_keys or @assent_at_checked, null, row_count());
+--end
     set @assent_at_checked = true;
     if @assent_at_managed is null then
         call assent_at_end_check(statements is null or right(statements, 20) regexp '(?i)(^|;)\\s*commit[;\\s]*$', records);
         -- A repeated check must not count the writes of this one.
-        call assent_at_read_counters(@assent_at_checked_writes, changes, undone, slack);
+        if own_changes is null then
+            call assent_at_read_counters(@assent_at_checked_writes, changes, undone, slack);
+        else
+            set @assent_at_checked_writes = all_writes + own_changes + @assent_at_open_ended, changes = all_changes + own_changes,
+                slack = temporaries;
+        end if;
         set @assent_at_writes = @assent_at_writes + @assent_at_checked_writes - all_writes,
             @assent_at_changes = @assent_at_changes + changes - all_changes, @assent_at_temporaries = @assent_at_temporaries + slack - temporaries;
     end if;

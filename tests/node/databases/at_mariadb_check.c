@@ -9,7 +9,10 @@
 #define DEBIT   "update item set v = v - 1; "
 #define LOG     "insert into attempt values (1); "
 #define CHECK   "call assent_at_check('" DEBIT LOG "'); "
-#define CHECKED CHECK "call assent_at_commit()"
+#define COMMIT  "call assent_at_commit()"
+#define CHECKED CHECK COMMIT
+
+#define LAST_CHECK "call assent_at_check('" DEBIT "commit'); "
 
 #define FLAGGED "UNRECORDED\n"
 #define DONE    "DONE\n"
@@ -89,6 +92,13 @@ static void every_way_to_begin_has_the_same_checks(void **state)
     assert_string_equal(run_script(resource, "start", DEBIT "call assent_at_commit()"), done);
     assert_string_equal(
         run_script(resource, "start", DEBIT "update stock set v = 2; call assent_at_commit()"), FLAGGED);
+    /* A check accounts for exactly its own writes. */
+    assert_string_equal(run_script(resource, "begin", DEBIT CHECK CHECKED), done);
+    assert_string_equal(run_script(resource, "begin", DEBIT CHECK "update stock set v = 4; " COMMIT),
+                        FLAGGED);
+    assert_string_equal(run_script(resource, "begin", DEBIT LAST_CHECK COMMIT), done);
+    assert_string_equal(run_script(resource, "begin", DEBIT LAST_CHECK "update stock set v = 5; " COMMIT),
+                        FLAGGED);
     if (!at_is_mysql()) /* which counts the rows of temporary tables too */
         assert_string_equal(run_script(resource, "begin", DEBIT LOG "update stock set v = 3; " CHECKED),
                             FLAGGED);
