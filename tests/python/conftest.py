@@ -7,6 +7,13 @@ import servers
 from processes import until
 
 import assent
+from assent import _unseen_writes
+
+
+@pytest.fixture(autouse=True)
+def forget_outside_tables():
+    """Each test stands for another program."""
+    _unseen_writes.outside_tables.clear()
 
 
 @pytest.fixture(scope="session")

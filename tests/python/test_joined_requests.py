@@ -256,13 +256,16 @@ def test_a_write_around_the_requests_transaction(caller, service, monkeypatch, c
                         connection.execute(sqlalchemy.insert(Account).values(id=name, balance=0))
                 else:
                     DjangoAccount.objects.using("joined").create(id=name, balance=0)
+        except assent.Error:
+            assert is_strict == "all"
         finally:
             done.append(name)
 
     rows = [("before", contextlib.nullcontext, False, "logged"), ("before", assent.outside, False, "")]
     if not service.engine:
         rows += [("after", contextlib.nullcontext, False, "logged"), ("after", contextlib.nullcontext, True, "logged"),
-                 ("after", assent.outside, True, "")]
+                 ("after", assent.outside, True, ""), ("after", contextlib.nullcontext, "all", "logged"),
+                 ("after", assent.outside, "all", "")]
     for when, context, is_strict, report in rows:
         name, done = secrets.token_hex(8), []
         monkeypatch.setattr(django.conf.settings, "ASSENT_STRICT", is_strict, raising=False)
@@ -273,7 +276,7 @@ def test_a_write_around_the_requests_transaction(caller, service, monkeypatch, c
             caller.credit(0)
             until(lambda: done, "the write has been tried")
         django.core.signals.request_finished.disconnect(write)
-        assert service.server.run("select 1 from account where id = %s", [name])
+        assert bool(service.server.run("select 1 from account where id = %s", [name])) != bool(is_strict == "all" and report)
 
 
 @for_services("django-wsgi")
@@ -446,6 +449,23 @@ def test_work_beside_the_transaction_misses_its_writes(caller, service, settings
             assert (caller.credit() if has_written else caller.http.get("/hook")).status_code == 200
             with assent.outside(independent=is_independent):
                 assert caller.http.get("/hook").status_code == 200
+
+
+@for_services("fastapi-psycopg", "fastapi-pymysql", "django-wsgi")
+def test_a_handler_cannot_leave_its_branch_through_the_driver(caller, service):
+    def work(alias):
+        if not service.engine:
+            connections[alias].connect()
+            connections[alias].cursor().execute(UPDATE.format(caller.account))
+            return
+        with service.engine.connect() as connection:
+            connection.connection.cursor().execute(UPDATE.format(caller.account))
+            connection.connection.commit()
+
+    service.then = work
+    with pytest.raises(assent.Error, match="responded with 500"), caller.debit():
+        caller.http.post("/hook")
+    caller.check_rollback()
 
 
 @for_services("fastapi-pymysql")

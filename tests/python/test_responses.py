@@ -254,18 +254,20 @@ def test_an_error_after_a_committed_block_stops_only_a_strict_guard(participant,
 def test_a_block_whose_writes_were_all_rolled_back_is_reported(participant, caplog):
     async def plan(participant, handle, open_block):
         async with open_block():
-            with contextlib.suppress(KeyError):
+            with contextlib.suppress(KeyError), context():
                 async with enter(django.db.transaction.atomic(handle) if handle == "bank" else handle.begin_nested()):
                     await participant.add(handle, 10)
                     await resolve(handle == "bank" or handle.flush())
                     raise KeyError
         return 200, {}
 
-    for is_strict in False, True:
-        participant.guard = type(participant.guard)(key=None, strict=is_strict)
+    for strict, context, report, status in [
+            (False, contextlib.nullcontext, "logged", 200), (True, contextlib.nullcontext, "logged", 200),
+            ("all", contextlib.nullcontext, "", 500), ("all", assent.outside, "", 200)]:
+        participant.guard = type(participant.guard)(key=None, strict=strict)
         participant.begin()
-        with stacks.expect_report("logged", "left no write, but counts as done", caplog):
-            assert participant.call(plan) == 200
+        with stacks.expect_report(report, "left no write, but counts as done", caplog) if status == 200 else context():
+            assert (participant.call(plan), participant.read_stored()) == (status, 100)
 
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "fastapi-session-psycopg"])
@@ -279,11 +281,13 @@ def test_a_second_block_of_one_request_is_reported(participant, caplog):
         return 200, {}
 
     for is_strict, second, report in [(False, contextlib.nullcontext, "logged"), (True, contextlib.nullcontext, "logged"),
-                                      (True, assent.outside, "")]:
+                                      (True, assent.outside, ""), ("all", assent.outside, ""),
+                                      ("all", contextlib.nullcontext, "logged")]:
         participant.guard = type(participant.guard)(key=None, strict=is_strict)
         participant.begin()
         with stacks.expect_report(report, "enters the guard a second time", caplog):
-            assert ([participant.call(plan) for _ in range(2)], participant.read_stored()) == ([200, 200], 110)
+            status = 500 if is_strict == "all" and report else 200
+            assert ([participant.call(plan) for _ in range(2)], participant.read_stored()) == ([status] * 2, 110)
 
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "flask-session-pymysql"])

@@ -20,7 +20,7 @@ from ._handler import FinalResponse
 from ._joined import JoinedRequest, Stack, record_exception
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, Key, RequiredPaths, read_keys
 from ._scope import Scope as RequestScope
-from ._scope import Surroundings, current, enter_scope, install_hooks
+from ._scope import Strict, Surroundings, check_strict, current, enter_scope, install_hooks
 from ._steps import BODY_BYTES_MAX, PATH, Steps
 from ._unseen_writes import Policy, check_policy
 
@@ -58,7 +58,7 @@ async def route_request(router: Router, scope: Scope, receive: Receive, send: Se
 Router.__call__ = route_request  # type: ignore[method-assign,assignment]
 
 
-async def serve_alone(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
+async def serve_alone(app: ASGIApp, scope: Scope, receive: Receive, send: Send, refuses_all: bool = False) -> None:
     """FastAPI ends a dependency after the response.  If its block then fails, the response must be an error."""
     delayed: list[Message] = []
 
@@ -68,7 +68,7 @@ async def serve_alone(app: ASGIApp, scope: Scope, receive: Receive, send: Send) 
         while delayed and not is_delayed:
             await send(delayed.pop(0))
 
-    request_scope = Surroundings() if TRANSACTION_HEADER in Headers(scope=scope) else RequestScope()
+    request_scope = Surroundings(refuses_all) if TRANSACTION_HEADER in Headers(scope=scope) else RequestScope()
     with enter_scope(request_scope), contextlib.closing(request_scope):
         await app(scope, receive, send_after_blocks)
     for message in delayed:
@@ -90,7 +90,7 @@ class JoinMiddleware:
         client: Client | AsyncClient | None = None,
         key: Key | None = None,
         required: Sequence[str] | None = None,
-        strict: bool = False,
+        strict: Strict = False,
         unseen_writes: Policy = "warn",
     ) -> None:
         """engines  maps the names of registered databases to SQLAlchemy engines, whose sessions then take part
@@ -98,11 +98,12 @@ class JoinMiddleware:
         client   a `Client` for synchronous engines, an `AsyncClient` for the others; by default from the environment
         key      the secret that the services share; by default ASSENT_PROPAGATION_KEY
         required the paths that refuse a request without a transaction, such as "/credit" or "/stock/**"
-        strict   refuse a write by a thread that a joined request has started without its context
+        strict   refuse a write by a thread that a joined request has started without its context.
+                 "all" also refuses the work that otherwise causes a warning
         unseen_writes  "warn", "refuse" or "allow" work that may miss a write
         """
         self._unseen_writes = check_policy(unseen_writes)
-        self._is_strict = strict
+        self._is_strict = check_strict(strict)
         self._required = RequiredPaths(required)
         self._app = app
         if engines is None and steps is None:
@@ -110,7 +111,7 @@ class JoinMiddleware:
         self._steps = steps
         self._failure: Exception | None = None
         try:
-            self._keys = read_keys(key if steps is None else steps._start_serving(key))
+            self._keys = read_keys(key if steps is None else steps._start_serving(key, self._is_strict))
         except (TypeError, ValueError) as error:
             if steps is None:
                 raise

@@ -13,7 +13,7 @@ from typing import Any
 
 from . import _values
 from ._errors import Error
-from ._scope import warn_once
+from ._scope import current, warn_or_refuse
 
 NAME = re.compile(r"[A-Za-z0-9._-]{1,100}")
 MARK = "_assent_step"  # the attribute of a decorated function that has its declaration
@@ -203,7 +203,8 @@ class Declaration:
             problem = f"the exception {type(result).__name__}: to fail, raise it"
         else:
             if result is None and function is self.function and not function.may_return_none():
-                warn_once(f"{function.name} has returned None against its type, but counts as done: to fail, raise")
+                message = f"{function.name} has returned None against its type, but counts as done: to fail, raise"
+                warn_or_refuse(current.get(), message)
             return
         raise Error("INVALID", f"{function.name} has returned {problem}")
 

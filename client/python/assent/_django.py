@@ -17,6 +17,10 @@ from ._local import Local
 from ._scope import current, log, outside
 
 HELD = "_assent_held"
+CHANGED = (
+    "a value that an on_commit() hook uses has changed since its atomic() ended, and in a joined request the hook runs "
+    "only after the caller's commit: bind a copy with functools.partial()"
+)
 
 
 class DjangoLocal(Local):
@@ -94,6 +98,8 @@ class DjangoLocal(Local):
 
     def take_hooks(self) -> Callable[[], None] | None:
         hooks, self.handle.run_on_commit = self.handle.run_on_commit, []
+        if self._usage.has_changed_hook() and (scope := current.get()) is not None and scope.tables is not None:
+            scope.tables.report(CHANGED, may_refuse=False)
 
         def run_hooks() -> None:
             for _, hook, is_robust in hooks:

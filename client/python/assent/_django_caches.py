@@ -11,7 +11,7 @@ from django.conf import settings
 from django.utils.module_loading import import_string
 
 from ._django_hooks import replace_method
-from ._scope import REMEDY, Block, current, warn_once
+from ._scope import REMEDY, Block, current, warn_or_refuse
 
 METHODS = {"add", "set", "set_many", "incr", "decr"}
 # What these store does not stand for the request's work.
@@ -24,7 +24,7 @@ KEPT = (
 
 def check_at_end(block: Block) -> None:
     if any(effect.kind in ("write", "step", "request") for effect in block.effects[-1]):
-        warn_once(KEPT)
+        warn_or_refuse(block, KEPT)
 
 
 def write(original: Callable[..., Any], *args: Any, **options: Any) -> Any:

@@ -4,7 +4,11 @@
 """
 
 import contextlib
+import datetime
+import decimal
 import functools
+import itertools
+import types
 import weakref
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -14,9 +18,11 @@ from django.conf import settings
 from django.db import DatabaseError, connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.utils import CursorWrapper
+from django.db.models import Model
 from django.db.utils import ConnectionRouter
 
 from ._blocking import is_blocking, run
+from ._errors import Error
 from ._foreign import SERVERS, Server, Watch, has_written, is_insert, query
 from ._handler import current_handler
 from ._local import check_other_connection, enlisted, follow_statement
@@ -28,11 +34,45 @@ WATCH = "_assent_watch"
 ROLLBACK_CHECKS = "_assent_rollback_checks"
 HAS_WRITTEN = "_assent_has_written"  # in the outermost atomic(); absent if that began before this module was imported
 COPY_METHODS = {"copy", "copy_expert", "copy_from"}
+PLAIN_TYPES = {type(None), bool, int, float, str, bytes, decimal.Decimal, datetime.date, datetime.datetime}
+VALUE_DEPTH = 4
+MEMBERS_MAX = 20
 CONSTRAINT_CHECKS_MAX = 20  # each repeats the earlier ones, and the vote makes the last
 CHECK_CONSTRAINTS = (
     "savepoint assent_check; set constraints all immediate; rollback to savepoint assent_check; "
     "release savepoint assent_check"
 )
+
+
+def read_values(value: Any, depth: int = VALUE_DEPTH) -> object:
+    """A copy of what a hook can reach, for comparison by `has_changed()`.  It runs no code of the application."""
+    kind = type(value)
+    if kind in PLAIN_TYPES or depth == 0:
+        return value if kind in PLAIN_TYPES else None
+    if kind in (list, tuple, set, dict):
+        members = value.values() if kind is dict else value
+        parts: dict[Any, Any] = dict(enumerate([len(value), *itertools.islice(members, MEMBERS_MAX)]))
+    elif kind is types.FunctionType:
+        parts = {"defaults": value.__defaults__}
+        for name, cell in zip(value.__code__.co_freevars, value.__closure__ or (), strict=True):
+            with contextlib.suppress(ValueError):  # the variable has no value
+                parts[name] = cell.cell_contents
+    elif kind is functools.partial:
+        parts = {"function": value.func, **value.keywords} | {str(index): one for index, one in enumerate(value.args)}
+    elif kind is types.MethodType:
+        parts = {"self": value.__self__}
+    elif issubclass(kind, Model) or hasattr(kind, "__dataclass_fields__"):
+        parts = {name: one for name, one in getattr(value, "__dict__", {}).items() if not name.startswith("_")}
+    else:  # the attributes of a request, a view or a client change all the time
+        return id(value), value  # which keeps the id in use
+    return {name: read_values(one, depth - 1) for name, one in parts.items()}
+
+
+def has_changed(before: object, now: object) -> bool:
+    """What is new, such as a deferred field that has been loaded, does not count."""
+    if isinstance(before, dict) and isinstance(now, dict):
+        return any(name not in now or has_changed(one, now[name]) for name, one in before.items())
+    return before is not now and before != now
 
 
 class Usage:
@@ -46,6 +86,18 @@ class Usage:
     settings: LocalSettings | None = None
     constraint_checks = 0
     _has_undone_error = False
+
+    def __init__(self) -> None:
+        self._hooks: dict[int, tuple[object, object]] = {}  # by the id of a hook, which this keeps alive: its values
+
+    def note_hooks(self, wrapper: Any) -> None:
+        """Without the joined request, the new ones would run now."""
+        for _, hook, _ in wrapper.run_on_commit if self.is_between_transactions(wrapper) else ():
+            if id(hook) not in self._hooks:
+                self._hooks[id(hook)] = hook, read_values(hook)
+
+    def has_changed_hook(self) -> bool:
+        return any(has_changed(values, read_values(hook)) for hook, values in self._hooks.values())
 
     def is_between_transactions(self, wrapper: Any) -> bool:
         """The view of a joined request is in no atomic() of its own."""
@@ -131,11 +183,13 @@ def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **option
     try:
         result = send_statement(execute, cursor, *args, **options)
     except DatabaseError:
+        check_other_connection(wrapper.connection, wrapper.vendor, wrapper.settings_dict["NAME"], sql, None)
         if scope is not None:
             record_effect(scope, Effect("failed statement", "", wrapper))
         raise
-    is_write = wrapper.in_atomic_block and has_written(cursor.cursor, sql)
-    check_other_connection(wrapper.connection, wrapper.vendor, wrapper.settings_dict["NAME"])
+    is_write = has_written(cursor.cursor, sql)
+    check_other_connection(wrapper.connection, wrapper.vendor, wrapper.settings_dict["NAME"], sql, is_write)
+    is_write &= wrapper.in_atomic_block
     if scope is not None:
         follow_statement(wrapper, wrapper.connection, lambda: describe_alias(wrapper), sql, is_write)
     if is_write:
@@ -322,8 +376,16 @@ def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *detai
     finally:
         if rolls_back:
             check()
+        if usage is not None:
+            usage.note_hooks(wrapper)
         if local_settings is not None and not wrapper.needs_rollback:
             run(local_settings.restore())
+
+
+def add_hook(original: Callable[..., None], wrapper: Any, *args: Any, **options: Any) -> None:
+    original(wrapper, *args, **options)
+    if usage := blocks.get(wrapper):
+        usage.note_hooks(wrapper)
 
 
 def commit(original: Callable[[Any], None], wrapper: Any) -> None:
@@ -347,6 +409,13 @@ def roll_back(original: Callable[[Any], None], wrapper: Any) -> None:
             usage.has_rollback = True
     elif watch := find_watch(wrapper):
         watch.note_rollback()
+    original(wrapper)
+
+
+def connect(original: Callable[[Any], None], wrapper: Any) -> None:
+    """Django would forget its atomic(), and later statements would commit by themselves."""
+    if wrapper in blocks and wrapper.in_atomic_block:
+        raise Error("CONFLICT", f"{describe_alias(wrapper)} cannot reconnect inside a block: repeat the entire block")
     original(wrapper)
 
 
@@ -376,6 +445,8 @@ replace_method(BaseDatabaseWrapper, "_prepare_cursor", prepare_cursor)
 replace_method(ConnectionRouter, "db_for_write", route_write)
 replace_method(transaction.Atomic, "__enter__", enter_atomic)
 replace_method(transaction.Atomic, "__exit__", exit_atomic)
+replace_method(BaseDatabaseWrapper, "on_commit", add_hook)
 replace_method(BaseDatabaseWrapper, "commit", commit)
 replace_method(BaseDatabaseWrapper, "rollback", roll_back)
+replace_method(BaseDatabaseWrapper, "connect", connect)
 replace_method(BaseDatabaseWrapper, "_close", close)

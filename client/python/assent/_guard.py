@@ -15,7 +15,17 @@ from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_
 from ._local import Local, is_connector, open_local
 from ._rows import FIRST_STATES, Rows
 from ._savepoints import Markers, NoWrite, check_losses, explain_no_write
-from ._scope import Block, check_inner_block, current, get_transaction, log, warn_once
+from ._scope import (
+    Block,
+    Strict,
+    check_inner_block,
+    check_strict,
+    current,
+    get_transaction,
+    log,
+    warn_once,
+    warn_or_refuse,
+)
 from ._unseen_writes import Tables
 
 Headers = Mapping[str, object] | Iterable[tuple[str, object]] | None
@@ -107,7 +117,9 @@ async def finish_rows(local: Local, rows: Rows) -> bool:
 
 def report_no_write(block: Block, cause: NoWrite) -> None:
     if cause != "none":
-        warn_once("a guarded block has caught an error and left no write, but counts as done: raise the error")
+        warn_or_refuse(
+            block, "a guarded block has caught an error and left no write, but counts as done: raise the error"
+        )
 
 
 class GuardedBlock:
@@ -148,7 +160,7 @@ class GuardedBlock:
 
     @contextlib.asynccontextmanager
     async def run(
-        self, on_commit: Callable[[], Awaitable[object]] | None, is_strict: bool, handler: Handler | None
+        self, on_commit: Callable[[], Awaitable[object]] | None, is_strict: Strict, handler: Handler | None
     ) -> AsyncIterator[str]:
         """Yield the verdict.  With `handler`, its response decides the commit."""
         local, outer = self._local, current.get()
@@ -168,7 +180,7 @@ class GuardedBlock:
             if verdict == "EMPTY" and self.keeps_empty_work:
                 verdict = "RUN"
             scope = Block(get_transaction(), is_strict=is_strict, is_joined=is_joined)
-            self._is_strict = is_strict
+            self._is_strict = bool(is_strict)
             if handler is not None:
                 handler.adopt_scope(scope)
             self._stack.enter_context(scope.delay_response())
@@ -179,6 +191,7 @@ class GuardedBlock:
                 if scope.tx is not None:
                     local.markers = Markers(local.database, local.owner, "its database", self._table, scope)
                     enclosing, scope.tables = scope.tables, Tables(scope, scope.tables)
+                    await scope.tables.inspect_step(local)
                     scope.tables.watch(local)
                     local.record_writes(scope.effects[-1])
                     if enclosing is not None:
@@ -357,13 +370,15 @@ def parse_delivery(headers: Headers, consumer: str) -> Call:
 
 class BaseGuard:
     def __init__(
-        self, *, key: str | bytes | Sequence[str | bytes] | None, table: str = GUARD_TABLE, strict: bool = False
+        self, *, key: str | bytes | Sequence[str | bytes] | None, table: str = GUARD_TABLE, strict: Strict = False
     ) -> None:
         """key     the content of the nodes' `branch-secret` file, or several of them.  None accepts unsigned calls.
         strict  refuse a write through another alias or engine inside a block, unless `outside()` declares it,
-                and stop a branch whose handler responds with an error after its commit
+                and stop a branch whose handler responds with an error after its commit.
+                "all" also refuses the work that otherwise causes a warning
         """
-        self._is_strict = strict
+        self._strict = check_strict(strict)
+        self._is_strict = bool(strict)
         keys = [key] if isinstance(key, str | bytes) else key
         if keys is not None and not keys:
             raise ValueError("the list of keys is empty: pass key=None to accept unsigned calls")
@@ -413,13 +428,15 @@ class AsyncGuard(BaseGuard):
             local = await open_local(connection)
             block, source = GuardedBlock(local, self._table, call), local.source or type(local.database)
             uncommitted[source] = uncommitted.pop(None, self._is_strict)  # it replaces an earlier attempt
-            async with block.run(note_commit, self._is_strict, handler) as verdict:
+            async with block.run(note_commit, self._strict, handler) as verdict:
                 if verdict == "DUPLICATE":  # an earlier call has committed
                     uncommitted.pop(source, None)
                     # Without a handler, a test may be repeating the call with the same object.
                     is_second = request._response.first_blocks.get((self._table, source), self) is handler
                     if is_second and (outer is None or not outer.is_deliberate):
-                        warn_once(SECOND_BLOCK)
+                        if (scope := current.get()) and scope.refuses_all:  # or a repetition would succeed
+                            contradicted[self._table, make_scoped_key(call), call.branch] = None
+                        warn_or_refuse(scope, SECOND_BLOCK, is_due=True)
                 if verdict not in REFUSALS:
                     opened = local.database.connection if is_connector(connection) else connection
                     yield dataclasses.replace(call, first=verdict == "RUN", connection=opened)
@@ -440,7 +457,7 @@ class AsyncGuard(BaseGuard):
             raise TypeError("consume() takes a connection, not a function that opens one")
         call = parse_delivery(headers, consumer)
         block = GuardedBlock(await open_local(connection), self._table, call)
-        async with block.run(None, self._is_strict, None) as verdict:
+        async with block.run(None, self._strict, None) as verdict:
             if verdict in REFUSALS:
                 raise Error("CORRUPT", f"the guard row of the message {call.xid} is not that of a delivery")
             yield verdict == "RUN"

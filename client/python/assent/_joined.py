@@ -30,7 +30,7 @@ from ._propagation import (
     Invitation,
     verify_invitation,
 )
-from ._scope import Scope, current, log, warn_once
+from ._scope import Scope, Strict, current, log, warn_once
 from ._transaction import AsyncTransaction, BaseTransaction, Transaction, run_global
 from ._transport import quote
 from ._unseen_writes import SEVERAL, TABLES_HEADER, Policy
@@ -66,7 +66,7 @@ class JoinedRequest:
         keys: Sequence[bytes],
         request: Request,
         unseen_writes: Policy,
-        is_strict: bool,
+        is_strict: Strict,
     ) -> None:
         self._unseen_writes = unseen_writes
         self.watch: LockWatch | None = None
@@ -108,7 +108,7 @@ class JoinedRequest:
                         local.share()
                     await stack.enter_async_context(watch.start())
                 for _, resource, local in tx._members:
-                    await tx._tables.inspect(resource, local.database, self._request.method not in SAFE_METHODS)
+                    await tx._tables.inspect(local, resource, self._request.method not in SAFE_METHODS)
                 tx._tables.policy = self._unseen_writes
                 tx._tables.check_listeners(one for member in tx._members for one in member.local.list_listeners())
                 tx._tables.add_unseen(self._request.headers.get(TABLES_HEADER))

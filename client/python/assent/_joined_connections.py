@@ -14,8 +14,15 @@ from sqlalchemy import Connection, Engine
 from sqlalchemy.orm import Session
 
 from ._joined_sessions import RESUMES, Binding, find_binding
+from ._scope import REMEDY, current, warn_or_refuse
 from ._sqlalchemy import sessions
+from ._sqlalchemy_hooks import watch_raw_connection
 from ._sqlalchemy_internals import LazyConnection
+
+SEPARATE = (
+    "a joined request takes the driver's connection of a Connection that has no transaction in the request, so its "
+    f"work does not share the outcome: take it within engine.begin() or a session, {REMEDY}"
+)
 
 
 class JoinedConnection(LazyConnection):
@@ -82,7 +89,14 @@ class JoinedConnection(LazyConnection):
 
     @property
     def connection(self) -> Any:
-        return self._shared.connection if self._session.in_transaction() else super().connection
+        if self._session.in_transaction():
+            return self._shared.connection
+        pooled, caller = super().connection, sys._getframe().f_back  # in a greenlet, there is no caller
+        package = "" if caller is None else str(caller.f_globals.get("__package__")).partition(".")[0]
+        if package not in (__package__, "sqlalchemy") and self not in sessions and find_binding() is self._binding:
+            warn_or_refuse(current.get(), SEPARATE, is_due=True)
+            watch_raw_connection(self.engine, pooled)
+        return pooled
 
     def in_transaction(self) -> bool:
         return self._session.in_transaction() or super().in_transaction()

@@ -22,7 +22,7 @@ from ._local_settings import LocalSettings
 from ._savepoints import Effect, Markers, find_scope, follow_savepoints, parse_savepoints
 from ._scope import current
 from ._sql_text import calls_routine
-from ._unseen_writes import WRITE, TableUsage
+from ._unseen_writes import WRITE, TableUsage, check_outside_rows
 
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
 
@@ -34,9 +34,14 @@ def find_markers(driver: object) -> Markers | None:
     return None if (local := enlisted.get(id(driver))) is None else local.markers
 
 
-def check_other_connection(driver: object, kind: str, name: object) -> None:
-    """A framework has run a statement.  Unless its connection is part of a block, it misses that block's writes."""
-    if (scope := current.get()) is not None and scope.tables is not None and id(driver) not in enlisted:
+def check_other_connection(driver: object, kind: str, name: object, sql: object, has_written: bool | None) -> None:
+    """A framework has run `sql`.  Unless its connection is part of a block, it misses that block's writes.
+
+    `has_written` is None if the statement has failed.
+    """
+    is_other = id(driver) not in enlisted
+    check_outside_rows(sql, has_written, is_other)
+    if (scope := current.get()) is not None and scope.tables is not None and is_other:
         scope.tables.check_outside(f"{'postgresql' if kind == 'postgresql' else 'mysql'}:{name}")
 
 

@@ -24,7 +24,7 @@ from ._propagation import (
     read_keys,
 )
 from ._savepoints import record_call
-from ._scope import SERVICES, Block, Spawned, background, current, find_watching_scope, get_transaction, warn_once
+from ._scope import SERVICES, Block, Spawned, background, current, find_watching_scope, get_transaction, warn_or_refuse
 from ._transaction import BaseTransaction
 from ._unseen_writes import TABLES_HEADER
 
@@ -177,7 +177,7 @@ class Services:
         scope = current.get() or background
         is_cancel = isinstance(scope, Block) and scope.step is not None and scope.step.op == "cancel"
         if is_cancel and message.may_write() and any(is_within(url, service) for service in self._urls):
-            warn_once(UNDONE_TWICE)
+            warn_or_refuse(scope, UNDONE_TWICE, is_due=True)
         if scope.tx is None and scope is not background and not isinstance(scope, Spawned):
             if scope.tables is not None:
                 scope.tables.check_outside(message.name_service())
@@ -191,7 +191,7 @@ class Services:
                     )
                 scope.tx._accept_vote(repeated)
             if may_write and scope.tx is not None and scope.step is None:
-                warn_once(UNLISTED)
+                warn_or_refuse(scope, UNLISTED, is_due=True)
             return None
         if (tx := scope.tx) is None:
             name = message.name_service()

@@ -22,7 +22,7 @@ import threading
 import traceback
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from types import ModuleType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 from ._errors import Error
 
@@ -32,6 +32,9 @@ if TYPE_CHECKING:
     from ._transaction import BaseTransaction
     from ._unseen_writes import Tables
 
+Strict = bool | Literal["all"]
+
+BOOLEAN_WORDS = "", "0", "1", "true", "false", "t", "f", "yes", "no", "y", "n", "on", "off"
 REMEDY = "or declare a deliberate write with assent.outside()"
 THREAD_REMEDY = f"start the thread with asyncio.to_thread() or contextvars.copy_context(), {REMEDY}"
 # The application does not expect a rollback to undo what these modules write, and may not know that they do.
@@ -45,6 +48,29 @@ call_stacks: set[int] = set()
 @functools.lru_cache(maxsize=1000)
 def warn_once(message: str) -> None:
     log.warning("%s", message)
+
+
+def warn_or_refuse(scope: "Scope | None", message: str, is_due: bool = False) -> None:
+    """For work that a correct program may also do.
+
+    With strict="all", a block fails at its end.  Work that `is_due` to take effect, or has no block, fails at once.
+    """
+    if scope is None or not scope.refuses_all:
+        warn_once(message)
+    elif isinstance(scope, Block) and not scope.is_checked and not is_due:
+        scope.suspect(message, is_certain=True)
+    else:
+        warn_once(message)  # nobody may read the exception of a hook or task
+        raise scope.fail(message)
+
+
+def check_strict(value: object) -> Strict:
+    """A word for a truth value may come from the environment.  As in Python, only the empty one is false."""
+    if value == "all":
+        return "all"
+    if isinstance(value, str) and value.strip().lower() not in BOOLEAN_WORDS:
+        raise ValueError(f'the strict setting must be False, True or "all", not {value!r}')
+    return bool(value)
 
 
 def is_new_call_stack() -> bool:
@@ -87,6 +113,7 @@ class Scope:
     is_strict = False  # `check_write()` fails
     is_open = True
     is_deliberate = False  # it is that of `outside()`
+    is_independent = False  # the same with independent=True
     has_strict_setting = False  # a joined request is strict without it, except for what may be deliberate
     exception = ""  # that has left the handler of a joined request
     abandoned: Sequence[object] = ()  # the connections and sessions of a block that has failed
@@ -101,6 +128,8 @@ class Scope:
         # For each connection, the open savepoints that these blocks have set.
         self.savepoints: dict[object, list[tuple[str, Span]]] = outer.savepoints if outer and outer.effects else {}
         self.tables: Tables | None = outer.tables if outer else None
+        self.block: Block | None = outer.block if outer else None  # the innermost, also in `outside()`
+        self.refuses_all: bool = outer is not None and outer.refuses_all
         self.failure = ""  # why the block cannot commit
         self.explanation = ""  # of an error that the application has got
         self._callbacks: dict[object, tuple[int, Callable[[], None]]] = {}
@@ -152,10 +181,15 @@ current: contextvars.ContextVar[Scope | None] = contextvars.ContextVar("assent_s
 class Block(Scope):
     """A context for the application's part of a transaction."""
 
-    def __init__(self, tx: "BaseTransaction | None", *, is_strict: bool, is_joined: bool, watches: bool = True) -> None:
+    def __init__(
+        self, tx: "BaseTransaction | None", *, is_strict: Strict, is_joined: bool, watches: bool = True
+    ) -> None:
         self._outer = current.get()
         super().__init__(self._outer)
-        self.tx, self.is_joined, self.is_strict = tx, is_joined, is_strict or is_joined
+        self.tx, self.is_joined, self.is_strict = tx, is_joined, bool(is_strict) or is_joined
+        self.block = self
+        self.refuses_all |= is_strict == "all"
+        self.is_checked = False  # it is too late for a suspicion
         self.effects, self.markers = (*self.effects, []), (*self.markers, [])
         self.final_checks: dict[object, Callable[[], None]] = {}  # they run at its end, in any thread
         self.server_checks: dict[object, Callable[[], Awaitable[None]]] = {}  # of connections that are not part of it
@@ -165,7 +199,8 @@ class Block(Scope):
         self.abandoned: list[object] = []
         self.has_failed = False
         self.has_routed_write = False
-        self.has_strict_setting = is_strict or (
+        self.outside_reads: set[str] = set()  # the words of its queries in `outside()`
+        self.has_strict_setting = bool(is_strict) or (
             is_joined and self._outer is not None and self._outer.has_strict_setting
         )
         self.refuses_suspicions = self.has_strict_setting
@@ -203,8 +238,13 @@ class Block(Scope):
         """A commit may store only a part of the work.  Unlike a failure, this does not hide a later exception."""
         self._suspicions[loss] = is_certain
 
+    def defer_warning(self, message: str) -> None:
+        """Until the block's end, since a log handler may have caused it."""
+        self.final_checks[message] = functools.partial(warn_or_refuse, self, message)
+
     def check_suspicions(self) -> None:
         """Call it before the commit."""
+        self.is_checked = True
         for loss, is_certain in list(self._suspicions.items()):
             if is_certain or self.refuses_suspicions:
                 raise Error("CONFLICT", loss)
@@ -269,22 +309,26 @@ class Block(Scope):
 class StepScope(Scope):
     """Surrounds the block of a step, whose sessions are not those of a joined request."""
 
+    MESSAGE = (
+        "a hook has written to {} after its step's commit, so the compensation may not undo that: write in the step "
+        f"itself, {REMEDY}"
+    )
     runs_hooks = False  # its function has returned, and it may be compensated
 
     def __init__(self, outer: Scope | None, call: "Call") -> None:
         super().__init__(outer)
-        self.step = call
+        self.step, self.is_strict = call, self.refuses_all
         if outer is not None:
             self.tx, self.is_joined = outer.tx, outer.is_joined
 
     def is_watching(self) -> bool:
         return self.runs_hooks
 
+    def check_write(self, name: str) -> None:
+        warn_or_refuse(self, self.MESSAGE.format(name))
+
     def record_write(self, name: str) -> None:
-        warn_once(
-            f"a hook has written to {name} after its step's commit, so the compensation may not undo that: write in "
-            f"the step itself, {REMEDY}"
-        )
+        warn_once(self.MESSAGE.format(name))
 
 
 class Spawned(Scope):
@@ -334,12 +378,16 @@ class Surroundings(Scope):
         f"another connection, so neither it nor the view sees the other's state: write in the view, {REMEDY}"
     )
 
-    def __init__(self, message: str = MESSAGE) -> None:
+    def __init__(self, refuses_all: bool, message: str = MESSAGE) -> None:
         super().__init__()
+        self.is_strict = self.refuses_all = refuses_all
         self._message = message
 
     def is_watching(self) -> bool:
         return self.is_open
+
+    def check_write(self, name: str) -> None:
+        warn_or_refuse(self, self._message.format(name))
 
     def record_write(self, name: str) -> None:
         warn_once(self._message.format(name))
@@ -451,9 +499,10 @@ def outside(*, independent: bool = False) -> Iterator[None]:
 
     Its writes through other connections commit by themselves, and its requests to other services carry no transaction.
     A connection that is part of the enclosing block remains so.  The work does not see the transaction's writes:
-    `independent` declares that it does not need them.
+    `independent` declares that it does not need them, and that the transaction may rely on what a rollback leaves.
     """
     scope = Scope(current.get())
     scope.is_deliberate, scope.tables = True, None if independent else scope.tables
+    scope.is_independent, scope.refuses_all = independent, False
     with enter_scope(scope):
         yield

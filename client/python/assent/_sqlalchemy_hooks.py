@@ -127,7 +127,7 @@ for event_name in "do_execute", "do_executemany", "do_execute_no_params":
 def watch_raw_connection(engine: Engine, pooled: Any) -> None:
     """The application uses the driver's cursors, so only its commit passes the library."""
     scope = find_watching_scope(engine.pool, lambda: describe_engine(engine))
-    if scope is None or engine.dialect.is_async:
+    if scope is None or engine.dialect.is_async or "commit" in vars(pooled):
         return
     connection = pooled.dbapi_connection
     server = SERVERS.get(engine.dialect.name, Server)(connection, connection, connection.close)
@@ -135,6 +135,9 @@ def watch_raw_connection(engine: Engine, pooled: Any) -> None:
     watch.start(scope)
 
     def commit() -> None:
+        if id(pooled.driver_connection) in enlisted:  # it has joined a block since
+            connection.commit()
+            return
         try:
             watch.check_commit()
         except BaseException:

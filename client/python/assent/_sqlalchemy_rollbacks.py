@@ -274,7 +274,7 @@ def watch_async_sessions() -> None:
 def record_write(connection: Connection, cursor: Any, sql: str, parameters: object, context: Any, many: bool) -> None:
     scope, driver = find_scope(), connection.connection.driver_connection
     is_write = has_written(cursor, sql) or (context is not None and context.is_crud and cursor.rowcount != 0)
-    check_other_connection(driver, connection.dialect.name, connection.engine.url.database)
+    check_other_connection(driver, connection.dialect.name, connection.engine.url.database, sql, is_write)
     if scope is not None:
         follow_statement(connection, driver, lambda: describe_engine(connection.engine), sql, is_write)
     if not is_write:
@@ -294,6 +294,9 @@ def record_write(connection: Connection, cursor: Any, sql: str, parameters: obje
 
 @event.listens_for(Engine, "handle_error")
 def record_failure(context: ExceptionContext) -> None:
+    if (connection := context.connection) is not None and not connection.closed and not connection.invalidated:
+        driver, engine = connection.connection.driver_connection, connection.engine
+        check_other_connection(driver, engine.dialect.name, engine.url.database, context.statement, None)
     if (scope := find_scope()) is not None and context.connection is not None:
         record_effect(scope, Effect("failed statement", "", context.connection))
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from ._declaration import Declaration
 from ._local import Local
-from ._scope import current, warn_once
+from ._scope import current, warn_once, warn_or_refuse
 
 STEPS_MAX = 10_000
 TRACED_CALLS = 20
@@ -61,9 +61,10 @@ def watch_arguments(declaration: Declaration, arguments: Mapping[str, Any]) -> I
         for name in {name for callback in callbacks for name in callback.parameters} & arguments.keys():
             with contextlib.suppress(Exception):  # the type may have no usable equality
                 if frame.f_locals[name] != arguments[name]:
-                    warn_once(
+                    warn_or_refuse(
+                        scope,
                         f"a decorator changes the argument {name} of the step {declaration.name}, but its callbacks "
-                        "get the original: put that decorator above the step's"
+                        "get the original: put that decorator above the step's",
                     )
 
     sys.setprofile(compare)

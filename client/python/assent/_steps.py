@@ -27,7 +27,19 @@ from ._local import Local, is_connector, open_local
 from ._propagation import Key, read_keys
 from ._rows import Rows, create_identity, lock_confirms, read_identity
 from ._savepoints import NoWrite, check_losses, record_call
-from ._scope import Block, Spawned, StepScope, check_inner_block, current, enter_scope, get_transaction, log, warn_once
+from ._scope import (
+    Block,
+    Spawned,
+    StepScope,
+    Strict,
+    check_inner_block,
+    current,
+    enter_scope,
+    get_transaction,
+    log,
+    warn_once,
+    warn_or_refuse,
+)
 from ._step_audit import compare_tables, record_tables, watch_arguments
 from ._step_databases import (
     DjangoAlias,
@@ -188,6 +200,7 @@ class Steps:
         self._declarations: dict[str, Declaration] = {}  # by their present and former names
         self._settings: tuple[str, list[bytes]] | None = None
         self._is_serving = False
+        self._refuses_all = False  # in callbacks, by the setting of the middleware
 
     def saga_step(
         self,
@@ -293,14 +306,14 @@ class Steps:
             self._settings = url.rstrip("/"), read_keys(self._key)
         return self._settings
 
-    def _start_serving(self, key: Key | None) -> Key | None:
+    def _start_serving(self, key: Key | None, strict: Strict) -> Key | None:
         """Check what can be checked before a call.  Return the key that the middleware must use."""
         if self._key is None:
             self._key = key
         self._read_settings()
         for declaration in self._declarations.values():
             declaration.check_types()
-        self._is_serving = True
+        self._is_serving, self._refuses_all = True, strict == "all"
         return self._key if key is None else key
 
     def _store_context(self, declaration: Declaration) -> dict[str, Any]:
@@ -469,7 +482,9 @@ class Steps:
         except (ValueError, LookupError, TypeError) as error:
             raise Error("INVALID", f"the payload is not that of a call of the step {declaration.name}") from error
         zone = restore_timezone(declaration.database, payload)
-        with self._restore_context(context), zone, enter_scope(StepScope(None, call)):
+        scope = StepScope(None, call)
+        scope.refuses_all = self._refuses_all
+        with self._restore_context(context), zone, enter_scope(scope):
             async with (
                 open_handle(declaration.database) as handle,
                 self._guard(declaration, handle, call, deadline) as work,
@@ -553,15 +568,19 @@ def report_no_write(declaration: Declaration, work: Work, block: Block, cause: N
     if function is None or (is_step and is_expected):
         return
     if cause == "undone":
-        warn_once(f"{function.name} counts as done, although all its writes were rolled back: raise the error")
+        warn_or_refuse(
+            block, f"{function.name} counts as done, although all its writes were rolled back: raise the error"
+        )
     elif is_step:
-        warn_once(
+        warn_or_refuse(
+            block,
             f"the step {declaration.name} has returned without a write, and will still be compensated: to decline, "
-            "raise an exception; otherwise give its callback the parameter `result`, or set always_compensate"
+            "raise an exception; otherwise give its callback the parameter `result`, or set always_compensate",
         )
     elif cause == "failed" or (block.step is not None and block.step.op == "cancel" and not is_expected):
-        warn_once(
-            f"{function.name} has changed no row, but counts as done: raise its errors, and list its tenant as context"
+        warn_or_refuse(
+            block,
+            f"{function.name} has changed no row, but counts as done: raise its errors, and list its tenant as context",
         )
 
 

@@ -32,10 +32,12 @@ from ._savepoints import Markers, check_losses, record_call
 from ._scope import (
     SERVICES,
     Block,
+    Strict,
     Surroundings,
     background,
     check_enclosing_transactions,
     check_inner_block,
+    check_strict,
     current,
     is_new_call_stack,
     log,
@@ -141,7 +143,7 @@ class Member(NamedTuple):
 
 
 class Role(NamedTuple):
-    is_strict: bool
+    is_strict: Strict
     is_joined: bool  # it is the transaction of a request from another service, or of a block within that
     outer: "BaseTransaction | None"  # of such a block
 
@@ -473,7 +475,7 @@ class BaseTransaction:
 
     def _run_late_hooks(self) -> None:
         """In a thread of its own, after the vote.  Once the status is COMMITTED, other connections see the rows."""
-        current.set(Surroundings(message=Surroundings.OF_HOOK))
+        current.set(Surroundings(self._scope.refuses_all, Surroundings.OF_HOOK))
         current_handler.set(None)
         is_blocking.set(False)
         state, limit = self.state, (self._deadline or time.monotonic()) + HOOK_WAIT_SECONDS
@@ -504,7 +506,7 @@ async def run_global(
     if "branches" in fields:  # the commit vouches for every branch at a database
         raise TypeError("a transaction takes no branches at its begin: call join() or register()")
     fields = dict(fields)
-    is_strict = bool(fields.pop("strict", False))  # the only keyword that is not a field of the begin
+    is_strict = check_strict(fields.pop("strict", False))  # the only keyword that is not a field of the begin
     scope, child = current.get(), object()
     outer = scope.tx if scope is not None and scope.is_joined and not fields.get("parent") else None
     if outer is not None:  # or its work would stay when the calling service rolls back
@@ -513,7 +515,7 @@ async def run_global(
         fields["parent"] = outer.xid
     record_commit = None if fields.get("parent") else check_inner_block("an inner transaction() without parent=")
     if record_commit is not None:
-        check_enclosing_transactions(is_strict)
+        check_enclosing_transactions(bool(is_strict))
     role = Role(is_strict, is_joined or outer is not None, outer)
     tx = await kind._begin(transport, fields, guard_table, role)
     is_nested = bool(fields.get("parent"))

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Literal, get_args
 
 from ._database import Database
 from ._savepoints import find_scope
-from ._scope import Block, warn_once
+from ._scope import Block, current, warn_or_refuse
 from ._sql_text import calls_routine, strip_values
 
 if TYPE_CHECKING:
@@ -45,6 +45,7 @@ INDIRECT_OBJECTS = """
             where delete_rule in ('CASCADE', 'SET NULL')) as objects
     where s = {} and left(n, 6) <> ? limit 1
 """
+TABLES = "select distinct lower(table_name) as assent_name from information_schema.tables where table_schema {}"
 PREPARED_WRITES = """
     select 1 from pg_catalog.pg_locks join pg_catalog.pg_class c on c.oid = relation
     where pid is null and mode = 'RowExclusiveLock' and lower(relname) = ?
@@ -86,10 +87,18 @@ OUTSIDE = (
     "{} is used beside a transaction that has written there, and does not show those writes yet: use it in the "
     "transaction, or before the writes.  If that is harmless, use assent.outside(independent=True)"
 )
+STEERS = (
+    "a block depends on the table {}, which gets rows in assent.outside().  They stay after a rollback, so a "
+    "repetition may take the work for done: write an idempotency key in the block itself.  If that is harmless, use "
+    "assent.outside(independent=True)"
+)
 DECLARATION = '.  If that is harmless, set unseen_writes or ASSENT_UNSEEN_WRITES to "allow"'
 
 # By resource: whether it has views, routines, triggers or cascades.
 is_indirect: dict[str, bool] = {}
+# By resource: the checksums of its tables, since a caller may not say in which databases it has written.
+table_hashes: dict[str, set[str]] = {}
+outside_tables: set[str] = set()  # those into which blocks have inserted in `outside()`
 # With their resources, the tables whose rows joined requests have read without a lock and then overwritten.
 overwritten_tables: set[tuple[str, str]] = set()
 reported_tables: set[tuple[str, str]] = set()
@@ -107,7 +116,31 @@ def hash_table(resource: str, table: str) -> str:
 
 
 def has_writes(hashes: set[str], resource: str) -> bool:
-    return not hashes.isdisjoint((hash_table(resource, ANY), hash_table(resource, SOME)))
+    is_named = not hashes.isdisjoint((ANY, hash_table(resource, ANY), hash_table(resource, SOME)))
+    return is_named or not hashes.isdisjoint(table_hashes.get(resource, ()))
+
+
+def check_outside_rows(sql: object, has_written: bool | None, is_other_connection: bool) -> None:
+    """Unlike an audit log, an idempotency key is read, or exists already."""
+    if (scope := current.get()) is None or not (scope.is_deliberate or outside_tables) or not isinstance(sql, str):
+        return
+    block, tables = scope.block, scope.tables
+    if block is None or not block.is_open or scope.is_independent or (tables is not None and tables.policy == "allow"):
+        return
+    text, steering = strip_values(sql[:PREFIX_CHARACTERS]).lower().lstrip(), set()
+    if text.startswith(("select", "with")):
+        steering = (words := set(WORD.findall(text))) & outside_tables
+        block.outside_reads |= words if scope.is_deliberate else set()
+    elif scope.is_deliberate and is_other_connection and (found := INSERT.match(text)) and (table := found[1]):
+        if table.startswith("assent_"):
+            return
+        outside_tables.add(table)
+        # SQLite counts the rows of a RETURNING only when they are fetched.
+        may_exist = has_written is None or (not has_written and ("conflict" in text or "returning" not in sql.lower()))
+        if may_exist or table in block.outside_reads or (tables is not None and tables.has_read(table)):
+            steering = {table}
+    for table in steering:
+        block.defer_warning(STEERS.format(table))
 
 
 class Tables:
@@ -135,19 +168,31 @@ class Tables:
     def check_outside(self, name: str) -> None:
         """The database or service `name` is used outside the transaction.  A log handler may be doing that."""
         if self.policy != "allow" and (name in self._services or has_writes(self._list_hashes(), name)):
-            self._block.final_checks[OUTSIDE, name] = lambda: warn_once(OUTSIDE.format(name))
+            self._block.defer_warning(OUTSIDE.format(name))
+
+    def has_read(self, table: str) -> bool:
+        return any(usage._has_read(table) for usage in self._usages)
 
     def format_header(self) -> dict[str, str]:
         hashes = self._list_hashes()
         return {TABLES_HEADER: ",".join(sorted(hashes)) if len(hashes) <= TABLES_MAX else ANY} if hashes else {}
 
-    async def inspect(self, resource: str, database: Database, may_write: bool) -> None:
+    async def inspect(self, local: "Local", resource: str, may_write: bool) -> None:
         """Call it before the handler of a request."""
+        database = local.database
+        if resource not in table_hashes:
+            rows = await database.fetch(TABLES.format("<> ?" if database.HAS_SETTINGS else "in (database(), ?)"), "")
+            for name in resource, local.name_database():
+                table_hashes[name] = {hash_table(name, row[0]) for row in rows}
         if resource not in is_indirect:
             sql = INDIRECT_OBJECTS.format("current_schema()" if database.HAS_SETTINGS else "database()")
             is_indirect[resource] = await database.execute(sql, "assent") is not None
         if is_indirect[resource] and may_write:
             self._indirect.add(resource)
+
+    async def inspect_step(self, local: "Local") -> None:
+        if self._unseen and local.database.KINDS:
+            await self.inspect(local, local.name_database(), may_write=False)
 
     def watch(self, local: "Local", *resource: str) -> None:
         """Follow the statements of a branch at `resource`, or of a step."""
@@ -171,7 +216,7 @@ class Tables:
         if self.policy == "refuse" and may_refuse:
             self._block.suspect(message + DECLARATION, is_certain=True)
         elif self.policy != "allow":
-            warn_once(message + DECLARATION)
+            warn_or_refuse(self._block, message + DECLARATION)
 
 
 class TableUsage:

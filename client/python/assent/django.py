@@ -24,7 +24,7 @@ from ._django_hooks import replace_method
 from ._handler import FinalResponse, Handler, wrap_view
 from ._joined import JoinedRequest, Stack, record_exception
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths, read_keys
-from ._scope import Scope, Surroundings, background, current, enter_scope
+from ._scope import Scope, Surroundings, background, check_strict, current, enter_scope
 from ._step_databases import DjangoAlias
 from ._steps import PATH, Steps
 from ._unseen_writes import check_policy
@@ -81,7 +81,8 @@ def _watch_surroundings(request: HttpRequest) -> Iterator[None]:
     if "HTTP_ASSENT_TRANSACTION" not in request.META:
         yield
         return
-    with contextlib.closing(Surroundings()) as scope, enter_scope(scope):
+    refuses_all = getattr(settings, "ASSENT_STRICT", False) == "all"
+    with contextlib.closing(Surroundings(refuses_all)) as scope, enter_scope(scope):
         yield
 
 
@@ -199,23 +200,27 @@ class JoinMiddleware:
     The setting ASSENT_DATABASES maps the names of registered databases to aliases.  ASSENT_CLIENT and
     ASSENT_PROPAGATION_KEY are optional, and replace the environment variables.  ASSENT_REQUIRED lists the paths that
     refuse a request without a transaction.  ASSENT_STRICT refuses a write by a thread that lacks the request's context.
+    With "all", it also refuses the work that otherwise causes a warning.
     ASSENT_STEPS lists the modules that declare steps, whose callbacks it serves at ASSENT_SERVICE_URL.
     ASSENT_UNSEEN_WRITES is "warn", "refuse" or "allow", for work that may miss a write.
     """
 
     def __init__(self, get_response: Callable[[HttpRequest], Any]) -> None:
         self._get_response = get_response
+        try:
+            self._is_strict = check_strict(getattr(settings, "ASSENT_STRICT", False))
+        except ValueError as error:
+            raise ImproperlyConfigured(f"ASSENT_STRICT: {error}") from None
         for module in _list_step_modules():
             importlib.import_module(module)
         self._steps = _get_steps() if _list_step_modules() else None
         if self._steps is not None:
-            self._steps._start_serving(None)
+            self._steps._start_serving(None, self._is_strict)
         aliases = getattr(settings, "ASSENT_DATABASES", None if self._steps is None else {})
         if not isinstance(aliases, dict) or not all(alias in connections for alias in aliases.values()):
             raise ImproperlyConfigured('ASSENT_DATABASES must map resources to aliases, as in {"bank": "default"}')
         self._aliases = aliases
         watch_caches()
-        self._is_strict = bool(getattr(settings, "ASSENT_STRICT", False))
         try:
             self._unseen_writes = check_policy(getattr(settings, "ASSENT_UNSEEN_WRITES", "warn"))
         except ValueError as error:

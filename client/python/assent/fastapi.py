@@ -46,7 +46,9 @@ async def _check_response(app: fastapi.FastAPI, scope: Scope, receive: Receive, 
     final = scope.setdefault(FinalResponse.KEY, FinalResponse())
     serve = functools.partial(_call_application, app)
     if scope["type"] == "http" and current.get() is None:
-        serve = functools.partial(serve_alone, serve)
+        added: list[Any] = app.user_middleware
+        options = (one.kwargs for one in added if one.cls is JoinMiddleware)
+        serve = functools.partial(serve_alone, serve, refuses_all=any(one.get("strict") == "all" for one in options))
     await serve(scope, receive, send_checked if is_outermost else send)
 
 

@@ -1,0 +1,199 @@
+"""Each rule that only warns is an error with strict="all", and can be declared intended."""
+import contextlib
+import functools
+import secrets
+import threading
+import types
+
+import django.db
+import fastapi
+import fastapi.testclient
+import pytest
+import servers
+import sqlalchemy
+import test_joined_requests
+from django.core.cache import cache
+from django.db import connections, transaction
+from processes import until
+from stacks import DjangoAccount, expect_report
+from test_propagation import HEADER, KEY, create_http, for_services
+from test_scope import READ, UPDATE
+
+import assent
+import assent.fastapi
+from assent import _joined, _scope, _unseen_writes
+
+caller, client, service = test_joined_requests.caller, test_joined_requests.client, test_joined_requests.service
+no_atomic_requests = test_joined_requests.no_atomic_requests
+MODES = [(False, False, "logged"), (True, False, "logged"), ("all", False, "refused"), ("all", True, "")]
+
+
+@pytest.fixture
+def settings(monkeypatch):
+    settings, create = types.SimpleNamespace(policy="warn", strict=False), _joined.JoinedRequest.__init__
+    monkeypatch.setattr(_joined.JoinedRequest, "__init__", lambda *given: create(*given[:-2], settings.policy, settings.strict))
+    return settings
+
+
+def run_local(service, *statements):
+    """In one local transaction."""
+    with contextlib.ExitStack() as stack:
+        if service.engine:
+            execute = stack.enter_context(service.engine.begin()).exec_driver_sql
+        else:
+            stack.enter_context(transaction.atomic("joined"))
+            execute = connections["joined"].cursor().execute
+        for sql in statements:
+            execute(sql)
+
+
+def run_beside(service, is_independent, *statements):
+    with assent.outside(independent=is_independent), contextlib.suppress(sqlalchemy.exc.IntegrityError, django.db.IntegrityError):
+        if service.engine:
+            run_local(service, *statements)
+        else:
+            with contextlib.closing(connections["joined"].copy()) as other:
+                for sql in statements:
+                    other.cursor().execute(sql)
+
+
+@for_services("fastapi-psycopg", "django-wsgi")
+def test_the_rules_of_a_joined_request(caller, service, settings, no_atomic_requests, caplog):
+    def add_key():
+        return f"insert into seen_key values ('{secrets.token_hex(8)}')"
+
+    def write():
+        run_local(service, UPDATE.format(caller.account))
+
+    def declare():
+        return assent.outside() if is_declared else contextlib.nullcontext()
+
+    def rebind_variable():
+        with transaction.atomic("joined"):
+            write()
+            amount = 1
+            transaction.on_commit(lambda: amount, "joined")
+        amount = 2
+
+    def change_model():
+        with transaction.atomic("joined"):
+            write()
+            transaction.on_commit(functools.partial(id, account := DjangoAccount(balance=1)), "joined")
+        account.balance = 2
+
+    def write_cache():
+        write()
+        with declare():
+            cache.set("seen", 1)
+
+    def call_unlisted():
+        write()
+        with declare(), create_http(f"{service.url}/listed") as http:
+            http.post(f"{service.url}/missing")
+
+    def take_driver():
+        write()
+        with service.engine.connect() as connection, declare():
+            connection.connection.cursor().execute("select 1")
+
+    service.server.run("create table if not exists seen_key (id varchar(64) primary key)")
+    service.server.run(existing := add_key())
+    rules = [
+        ("several local transactions", True, lambda: (write(), run_local(service, READ.format(caller.account)))),
+        ("is used beside a transaction", False, lambda: (write(), run_beside(service, is_declared, "select 1"))),
+        ("depends on the table seen_key", False, lambda: (run_beside(service, is_declared, existing), write())),
+        ("depends on the table seen_key", False,
+         lambda: (run_beside(service, is_declared, "select * from seen_key", add_key()), write())),
+        ("depends on the table seen_key", False, lambda: (
+            run_beside(service, is_declared, add_key()),
+            run_local(service, "select * from seen_key", UPDATE.format(caller.account))))]
+    if service.engine:  # Django's server has one thread
+        rules += [("is not listed", False, call_unlisted), ("takes the driver's connection", False, take_driver)]
+    else:
+        rules += [("hook uses has changed", True, rebind_variable), ("hook uses has changed", True, change_model),
+                  ("writes to the cache", False, write_cache)]
+    for message, needs_policy, handler in rules:
+        for settings.strict, is_declared, report in MODES:
+            _unseen_writes.outside_tables.clear()
+            settings.policy = "allow" if is_declared and needs_policy else "warn"
+            service.then, before = lambda _: handler() and None, service.server.balance(caller.account)
+            with expect_report(report, message, caplog), caller.client.transaction(wait=90):
+                caller.http.post("/hook")
+            assert service.server.balance(caller.account) == before + (report != "refused"), message
+    settings.policy, service.then = "warn", lambda _: run_beside(service, False, add_key()) or write()  # as an audit log
+    with caller.client.transaction(wait=90):
+        caller.http.post("/hook")
+
+
+@for_services("django-wsgi")
+def test_a_hook_cannot_write(caller, service, settings, caplog):
+    settings.strict, name = "all", secrets.token_hex(8)
+    accounts = DjangoAccount.objects.using("joined")
+    service.then = lambda alias: transaction.on_commit(lambda: accounts.create(id=name, balance=0), alias)
+    with expect_report("logged", "after the caller's commit", caplog):
+        with caller.client.transaction(wait=90):
+            caller.http.post("/hook")
+        until(lambda: all(thread.name != "assent-hooks" for thread in threading.enumerate()), "the hooks have ended")
+    assert not service.server.run("select 1 from account where id = %s", [name])
+
+
+@pytest.mark.parametrize("strict", [True, "all"])
+def test_a_middleware_around_the_request_cannot_write(client, sqlite, strict):
+    engine, app = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect), fastapi.FastAPI()
+    app.add_middleware(assent.fastapi.JoinMiddleware, engines={}, client=client, key=KEY, strict=strict)
+
+    @app.middleware("http")
+    async def write(request, call_next):
+        with engine.begin() as connection:
+            connection.exec_driver_sql("insert into account values ('a', 0)")
+        return fastapi.Response()
+
+    with pytest.raises(assent.Error, match="before or after") if strict == "all" else contextlib.nullcontext():
+        fastapi.testclient.TestClient(app).post("/", headers={HEADER: "any"})
+    assert bool(sqlite.run("select 1 from account")) == (strict is True)
+
+
+@for_services("fastapi-asyncpg", "django-wsgi")
+def test_a_view_may_miss_the_write_of_a_caller_that_lists_only_tables(caller, service, settings, monkeypatch, caplog):
+    """As Java does."""
+    service.server.run("create table if not exists entry (account_id varchar(64))")
+    service.server.run("create or replace view entries as select * from entry")
+    monkeypatch.setattr(_unseen_writes, "is_indirect", {})
+    monkeypatch.setattr(_unseen_writes, "table_hashes", {})
+    test_joined_requests.run_locally(service, ["select count(*) from entries"])
+    for resource, modes in (service.server.name, MODES), ("another", [("all", False, "")]):
+        for settings.strict, is_declared, report in modes:
+            settings.policy = "allow" if is_declared else "warn"
+            with expect_report(report, "a trigger, view or routine", caplog), caller.client.transaction(wait=90) as tx:
+                tx._tables.add_unseen(_unseen_writes.hash_table(resource, "entry"))
+                caller.http.get("/hook")
+
+
+def test_a_view_in_a_step_may_miss_the_write_of_its_caller(client, resources, monkeypatch, caplog):
+    def count(connection, sql: str = "select count(*) from entries") -> int:
+        servers.execute(connection, sql)
+
+    def undo(connection):
+        pass
+
+    monkeypatch.setattr(_unseen_writes, "is_indirect", {})
+    for server in resources:
+        server.run("create table if not exists entry (account_id varchar(64))")
+        server.run("create or replace view entries as select * from entry")
+        step = assent.Steps(server.connect, url="http://127.0.0.1:1", key=KEY).saga_step(compensate=undo)(count)
+        with contextlib.closing(server.connect()) as connection:
+            with expect_report("logged", "a trigger, view or routine", caplog), client.transaction() as tx:
+                tx.join(server.name, connection)
+                servers.execute(connection, "insert into entry values ('')")
+                step()
+        with expect_report("refused", "has returned None", caplog), client.transaction(strict="all", wait=0):
+            step("insert into entry values ('')")
+
+
+def test_the_values_of_the_setting(client):
+    for value, expected in (None, False), (0, False), ("", False), (1, True), ("true", True), ("0", True), ("all", "all"):
+        assert _scope.check_strict(value) == expected
+    for create in (lambda: assent.Guard(key=None, strict="al"), lambda: client.transaction(strict="ALL").__enter__(),
+                   lambda: assent.fastapi.JoinMiddleware(None, engines={}, client=client, key=KEY, strict="every")):
+        with pytest.raises(ValueError, match='False, True or "all"'):
+            create()
