@@ -61,17 +61,19 @@ def read_values(value: Any, depth: int = VALUE_DEPTH) -> object:
         parts = {"function": value.func, **value.keywords} | {str(index): one for index, one in enumerate(value.args)}
     elif kind is types.MethodType:
         parts = {"self": value.__self__}
-    elif issubclass(kind, Model) or hasattr(kind, "__dataclass_fields__"):
-        parts = {name: one for name, one in getattr(value, "__dict__", {}).items() if not name.startswith("_")}
-    else:  # the attributes of a request, a view or a client change all the time
-        return id(value), value  # which keeps the id in use
-    return {name: read_values(one, depth - 1) for name, one in parts.items()}
+    else:  # the objects below a request, a view or a client change all the time
+        parts, is_record = {"": id(value)}, issubclass(kind, Model) or hasattr(kind, "__dataclass_fields__")
+        with contextlib.suppress(AttributeError):
+            for name, one in list(object.__getattribute__(value, "__dict__").items()):
+                if not name.startswith("_") and (is_record or type(one) in PLAIN_TYPES):
+                    parts[name] = one
+    return value, {name: read_values(one, depth - 1) for name, one in parts.items()}  # the first keeps its id in use
 
 
 def has_changed(before: object, now: object) -> bool:
     """What is new, such as a deferred field that has been loaded, does not count."""
-    if isinstance(before, dict) and isinstance(now, dict):
-        return any(name not in now or has_changed(one, now[name]) for name, one in before.items())
+    if isinstance(before, tuple) and isinstance(now, tuple):
+        return any(name not in now[1] or has_changed(one, now[1][name]) for name, one in before[1].items())
     return before is not now and before != now
 
 
