@@ -4,6 +4,8 @@ import static assent.test.World.MARIADB;
 import static assent.test.World.POSTGRESQL;
 
 import assent.client.Guard;
+import java.lang.management.CompilationMXBean;
+import java.lang.management.ManagementFactory;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.Callable;
@@ -16,6 +18,10 @@ import javax.sql.DataSource;
 final class Benchmark {
     private static final int THREADS = 32;
     private static final int ROUNDS = 3;
+    /** On two cores, the JIT compilers compete with the load. The warm-up ends when they are nearly idle. */
+    private static final int WARM_UPS_MAX = 8;
+    private static final double IDLE_SHARE = 0.1;
+    private static final CompilationMXBean COMPILER = ManagementFactory.getCompilationMXBean();
 
     private Benchmark() {
     }
@@ -45,16 +51,23 @@ final class Benchmark {
         }
         double[] means = new double[managers.size()];
         long total = 0;
-        for (int round = 0; round <= ROUNDS; round++) {
+        for (int round = 0, warmUps = 1; round <= ROUNDS; warmUps++) {
+            boolean isWarm = true;
             for (int m = 0; m < managers.size(); m++) {
                 long start = System.nanoTime();
+                long cpu = readCpuNanos();
+                long compiledMs = COMPILER.getTotalCompilationTime();
                 long count = transfer(managers.get(m), pools.get(2 * m), pools.get(2 * m + 1), accounts, seconds);
                 double rate = count * 1e9 / (System.nanoTime() - start);
-                System.out.printf("%-8s %-9s %6.0f transfers/s%n", round == 0 ? "warm-up" : "round " + round,
-                        managers.get(m).name(), rate);
+                double compiling = (COMPILER.getTotalCompilationTime() - compiledMs) * 1e6 / (System.nanoTime() - start);
+                System.out.printf("%-8s %-9s %6.0f transfers/s %6.0f us of the JVM's CPU, compiling for %.0f %% of the time%n",
+                        round == 0 ? "warm-up" : "round " + round, managers.get(m).name(), rate,
+                        (readCpuNanos() - cpu) / 1e3 / count, 100 * compiling);
                 means[m] += round == 0 ? 0 : rate / ROUNDS;
                 total += count;
+                isWarm &= compiling < IDLE_SHARE;
             }
+            round += round > 0 || isWarm || warmUps == WARM_UPS_MAX ? 1 : 0;
         }
         World.awaitNoPreparedBranches();
         String sum = "select sum(balance) from account";
@@ -64,6 +77,10 @@ final class Benchmark {
         }
         System.out.printf("assent %.0f/s, Narayana %.0f/s, Atomikos %.0f/s: %.0f %% of the faster one%n",
                 means[0], means[1], means[2], 100 * means[0] / Math.max(means[1], means[2]));
+    }
+
+    private static long readCpuNanos() {
+        return ProcessHandle.current().info().totalCpuDuration().orElseThrow().toNanos();
     }
 
     private static long transfer(Manager manager, DataSource a, DataSource b, List<Integer> accounts, double seconds)
