@@ -161,7 +161,8 @@ class StrictTest {
     }
 
     @ParameterizedTest
-    @ValueSource(strings = {"select * from account where id = %d for update", "select pg_advisory_xact_lock(%d)"})
+    @ValueSource(strings = {"select * from account where id = %d for update", "select pg_advisory_xact_lock(%d)",
+        "update account set balance = 0 where id = %d"})
     void theNextHolderOfACallersLockSeesTheWritesOfItsRequests(String lock) throws Exception {
         int account = openAccount(POSTGRESQL, MARIADB);
         refusing.jta.setIntendedWork(Set.of(DoubtfulWork.CACHES));

@@ -289,7 +289,7 @@ public final class AssentPropagation {
                 transaction.hiddenWrites.addAll(writes);
                 transaction.votedWrites.addAll(writes);
                 if (!writes.isEmpty()) {
-                    transaction.completion.children().recordWrite();
+                    transaction.completion.children().recordWrite(transaction.listTableWatches());
                     jta.unseenWrites().noteRemoteWrite(transaction, request.uri().getRawAuthority());
                     jta.framework().noteRemoteWrite();
                 }

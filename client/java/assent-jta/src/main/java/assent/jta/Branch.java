@@ -109,10 +109,6 @@ final class Branch {
         return lease == null ? Integer.MAX_VALUE : lease.tables().rankLocks();
     }
 
-    boolean hasLocked() {
-        return lease != null && lease.tables().hasLocked();
-    }
-
     /** Whether a failed commit has left nothing to commit. Drivers use the same errors for a lost connection. */
     boolean hasVanished() {
         try {

@@ -36,6 +36,8 @@ final class Children {
     private volatile boolean hasSteps;
     private volatile boolean hasRemoteSteps;
     private volatile boolean hasWrites;
+    private volatile boolean isUnderExplicitLock;
+    private volatile boolean isUnderWriteLock;
     /** The leader has committed all descendants. */
     private boolean hasCommitted;
     private volatile String escape;
@@ -63,8 +65,21 @@ final class Children {
         unvoted.add(branch);
     }
 
-    void recordWrite() {
+    /** A request has voted with writes, which the present locks of these branches may protect. */
+    void recordWrite(List<TableWatch> branches) {
         hasWrites = true;
+        isUnderExplicitLock |= branches.stream().anyMatch(TableWatch::hasLocked);
+        isUnderWriteLock |= branches.stream().anyMatch(TableWatch::hasChangedRows);
+    }
+
+    /** The transaction reads without a lock, and so may rely on the locks of its requests in turn. */
+    void recordRead() {
+        isUnderWriteLock = false;
+    }
+
+    /** Whether the transaction's own locks must outlast the commit of its requests. */
+    boolean mustCommitFirst() {
+        return isUnderExplicitLock || isUnderWriteLock;
     }
 
     /** Whether a request has voted with writes. */

@@ -215,7 +215,7 @@ final class Completion {
                 registered.forEach(this::leaveToLeader);
             } else if (needsTwoPhases(writers)) {
                 decide();
-                if (children.hasWrites() && branches.stream().anyMatch(Branch::hasLocked)) { // they may protect those writes
+                if (children.mustCommitFirst()) {
                     children.awaitDescendants(decisionTime);
                 }
                 commitPrepared(order);

@@ -136,7 +136,10 @@ final class TableWatch {
         if (changes) {
             unseen.noteWrite(transaction, resource);
         }
-        if (transaction.completion.branches().size() > 1 && !takesLock && readsRows(sql, isQuery && !changes)) {
+        Children children = transaction.completion.children();
+        if ((transaction.completion.branches().size() > 1 || children.hasWrites()) && !takesLock
+                && readsRows(sql, isQuery && !changes)) {
+            children.recordRead();
             for (TableWatch other : transaction.listTableWatches()) {
                 if (other != this && (other.hasLocked || other.hasChangedRows)) {
                     other.readUnderLocks.add(this);
@@ -273,7 +276,7 @@ final class TableWatch {
         List<String> writes = wrote && transaction.completion.isNested() ? listWrites() : List.of();
         if (transaction.completion.isNested()) {
             verifyRequest(!writes.isEmpty());
-            if (hasLocked && transaction.completion.children().hasWrites()) {
+            if (hasLocked && transaction.completion.children().mustCommitFirst()) {
                 unseen.warn(DoubtfulWork.LOCKS, transaction, "may rely on its locks at " + resource.name() + " for a write in "
                         + "another service, but the cluster commits them in any order. Lock the rows in that service");
             }
