@@ -61,8 +61,10 @@ add_library(assent_statemachine STATIC
     store/failure.c
     store/history.c
     store/live.c
+    store/pages.c
     store/partition.c
     store/recent.c
+    store/record.c
     store/rocks.c
     store/rocks_files.c
     store/store.c

@@ -29,6 +29,7 @@
 #include "statemachine/transactions/nest.h"
 
 #define LEVEL_HOLDS_NOT_STORED 17
+#define LEVEL_DENSE_HISTORY    18
 #define MAP_BYTES_DEFAULT      (UINT64_C(1) << 40)
 
 int tick(struct apply *a)
@@ -372,6 +373,9 @@ void sm_apply(struct sm *sm, struct sm_command *cmds, uint32_t n, uint64_t index
         return;
     uint64_t applied = sm->place.index;
     struct store_txn *txn = store_begin(sm->store);
+    /* The count of older rows walks all branches, and in this layout one step may pass many transactions. */
+    if (sm->level >= LEVEL_DENSE_HISTORY && usage_is_complete(txn))
+        store_make_dense(txn);
     for (uint32_t i = 0; i < n; i++) {
         assert(cmds[i].index <= index && (i == 0 || cmds[i].index >= cmds[i - 1].index));
         if (cmds[i].index > sm->samples[0].index + 1)

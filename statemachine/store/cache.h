@@ -10,15 +10,17 @@
 #include "statemachine/store/rocks.h"
 #include "statemachine/store/store.h"
 
-/* Numbers are stored and never reused.  All but the first two are followed by one for each table. */
+/* Numbers are stored and never reused.  All but the first three are followed by one for each table. */
 enum {
     KEYSPACE_COUNTERS = 0, /* these two: totals.h */
     KEYSPACE_SUMS = 1,
+    KEYSPACE_DENSE = 2,    /* it has a key after store_make_dense() */
     KEYSPACE_LIVE = 32,    /* the durable copy of the live state */
     KEYSPACE_HISTORY = 64, /* these three: history.c */
     KEYSPACE_SPILLED = 96,
     KEYSPACE_LARGE = 128,
-    KEYSPACE_NR = 160
+    KEYSPACE_PAGES = 160, /* pages.h */
+    KEYSPACE_NR = 192
 };
 
 struct cache;

@@ -5,23 +5,24 @@
  * a record is spilled: each row gets its own key.
  *
  *   HISTORY  key     the value, in tables that are not grouped
- *   HISTORY  group   PACKED, then in key order: u16 suffix size, u16 value size, suffix, value
- *                    or SPILLED, u64 number of rows
+ *   HISTORY  group   a packed record (record.h), or SPILLED, u64 number of rows
  *   SPILLED  key     u32 size, then the value, or STORE_PREFIX_BYTES of a large one
- *   LARGE    key     the whole of a large value */
+ *   LARGE    key     the whole of a large value
+ *
+ * The dense layout takes fewer keys.  It adds two forms, and leaves older rows in theirs until they expire:
+ *
+ *   HISTORY  group   in TXNS: JOINED, then the group's records of TXNS and of BRANCHES, as two rows without a
+ *                    suffix.  BRANCHES then has no key for the group.
+ *   PAGES    bound   small rows of a queue (pages.h) */
 #include "statemachine/store/history.h"
 
-#include "common/codec/bytes.h"
-#include "statemachine/store/row.h"
+#include "statemachine/store/pages.h"
 
 #define PACKED_BYTES_MAX 8192
 #define SMALL_BYTES_MAX  4096
-#define ROW_HEAD_BYTES   4
 /* Counted for each row besides its key and value. */
 #define ROW_OVERHEAD_BYTES 16
 #define ABSENT             SIZE_MAX /* in place of the size of a row */
-
-enum { RECORD_PACKED = 1, RECORD_SPILLED = 2 };
 
 static const struct assent_bytes nothing = {NULL, 0};
 
@@ -29,13 +30,8 @@ static const struct assent_bytes nothing = {NULL, 0};
 struct location {
     enum store_table table;
     struct assent_bytes key, group, suffix;
-    struct value *record; /* borrowed from the cache; NULL: the group has no rows */
-};
-
-/* A row of a packed record, or the offset at which it would be. */
-struct packed_row {
-    struct assent_bytes suffix, value;
-    size_t start, end;
+    struct assent_bytes record; /* empty: the group has no rows */
+    struct value *holder;       /* of `record`; borrowed from the cache */
 };
 
 /* What a row adds to the totals. */
@@ -77,41 +73,8 @@ static struct assent_bytes cut_group(struct assent_bytes key)
 static struct location split_key(enum store_table table, struct assent_bytes key)
 {
     const struct assent_bytes group = cut_group(key);
-    return (struct location){table, key, group, {key.base + group.size, key.size - group.size}, NULL};
-}
-
-static struct location locate_row(struct history *h, enum store_table table, struct assent_bytes key)
-{
-    struct location at = split_key(table, key);
-    at.record = cache_get(h->cache, KEYSPACE_HISTORY + table, at.group);
-    return at;
-}
-
-static bool is_spilled(const struct value *record)
-{
-    return record != NULL && record->bytes[0] == RECORD_SPILLED;
-}
-
-/* ---- packed records ---- */
-
-/* Move to the row at row->end.  False: the record ends there. */
-static bool read_next_row(struct assent_bytes record, struct packed_row *row)
-{
-    row->start = row->end;
-    if (row->start == record.size)
-        return false;
-    struct assent_bytes rest = {record.base + row->start, record.size - row->start};
-    const uint32_t sizes = row_take_u32(&rest);
-    row->suffix = row_take(&rest, sizes >> 16);
-    row->value = row_take(&rest, sizes & UINT16_MAX);
-    row->end = record.size - rest.size;
-    return true;
-}
-
-static struct assent_bytes view_record(const struct location *at)
-{
-    static const uint8_t empty[] = {RECORD_PACKED};
-    return at->record != NULL ? value_bytes(at->record) : (struct assent_bytes){empty, sizeof empty};
+    return (struct location){table,   key, group, {key.base + group.size, key.size - group.size},
+                             nothing, NULL};
 }
 
 static struct assent_bytes join_key(struct store_key *key, struct assent_bytes group,
@@ -123,45 +86,80 @@ static struct assent_bytes join_key(struct store_key *key, struct assent_bytes g
     return key_bytes(key);
 }
 
-static bool find_packed_row(const struct location *at, struct packed_row *row)
+static bool has_kind(struct assent_bytes record, uint8_t kind)
 {
-    *row = (struct packed_row){.end = 1};
-    while (read_next_row(view_record(at), row)) {
-        const int order = bytes_compare(row->suffix, at->suffix);
-        if (order == 0)
-            return true;
-        if (order > 0)
-            break;
-    }
-    row->end = row->start;
-    return false;
+    return record.size > 0 && record.base[0] == kind;
 }
 
-static size_t measure_record(const struct location *at, const struct packed_row *row,
-                             const struct assent_bytes *value)
+/* ---- the record of a group, alone or joined ---- */
+
+static bool may_join(const struct history *h, enum store_table table)
 {
-    const size_t others = view_record(at).size - (row->end - row->start);
-    return value != NULL ? others + ROW_HEAD_BYTES + at->suffix.size + value->size : others;
+    return h->dense && (table == STORE_TXNS || table == STORE_BRANCHES);
 }
 
-/* Replace `row` by `value`, or by nothing. */
-static void rewrite_record(struct history *h, const struct location *at, const struct packed_row *row,
-                           const struct assent_bytes *value)
+/* The record of `table` that a value of TXNS holds, if any. */
+static struct assent_bytes select_record(struct assent_bytes stored, enum store_table table)
 {
-    const struct assent_bytes old = view_record(at);
-    const size_t size = measure_record(at, row, value);
-    struct value *record = size > 1 ? value_create(&h->values, size) : NULL;
-    if (record != NULL) {
-        struct row_writer w = {record->bytes, 0, size};
-        row_put(&w, old.base, row->start);
-        if (value != NULL) {
-            row_put_u32(&w, (uint32_t)(at->suffix.size << 16 | value->size));
-            row_put(&w, at->suffix.base, at->suffix.size);
-            row_put(&w, value->base, value->size);
-        }
-        row_put(&w, old.base + row->end, old.size - row->end);
+    if (!has_kind(stored, RECORD_JOINED))
+        return table == STORE_TXNS ? stored : nothing;
+    struct packed_row part = {.end = 1};
+    for (int i = 0; i <= (table == STORE_BRANCHES); i++)
+        (void)record_read_next_row(stored, &part);
+    return part.value;
+}
+
+static struct assent_bytes view_value(const struct value *value)
+{
+    return value != NULL ? value_bytes(value) : nothing;
+}
+
+static struct location locate_row(struct history *h, enum store_table table, struct assent_bytes key)
+{
+    struct location at = split_key(table, key);
+    if (may_join(h, table)) {
+        at.holder = cache_get(h->cache, KEYSPACE_HISTORY + STORE_TXNS, at.group);
+        at.record = select_record(view_value(at.holder), table);
+        if (table == STORE_TXNS || has_kind(view_value(at.holder), RECORD_JOINED))
+            return at;
     }
-    cache_set(h->cache, KEYSPACE_HISTORY + at->table, at->group, record, at->record != NULL);
+    at.holder = cache_get(h->cache, KEYSPACE_HISTORY + table, at.group);
+    at.record = view_value(at.holder);
+    return at;
+}
+
+/* NULL: both are empty. */
+static struct value *join_records(struct history *h, struct assent_bytes txn, struct assent_bytes branches)
+{
+    if (txn.size + branches.size == 0)
+        return NULL;
+    struct value *joined = value_create(&h->values, 1 + 2 * RECORD_ROW_HEAD_BYTES + txn.size + branches.size);
+    struct row_writer w = {joined->bytes, 0, joined->size};
+    row_put_u8(&w, RECORD_JOINED);
+    record_put_row(&w, nothing, txn);
+    record_put_row(&w, nothing, branches);
+    return joined;
+}
+
+/* Takes `record`; NULL deletes.  A group is joined if it was new to both tables. */
+static void write_record(struct history *h, const struct location *at, struct value *record)
+{
+    struct assent_bytes old = nothing;
+    bool joined = false;
+    if (may_join(h, at->table)) {
+        old = view_value(cache_get(h->cache, KEYSPACE_HISTORY + STORE_TXNS, at->group));
+        joined = old.size > 0 ? has_kind(old, RECORD_JOINED)
+                              : cache_get(h->cache, KEYSPACE_HISTORY + STORE_BRANCHES, at->group) == NULL;
+    }
+    if (!joined) {
+        cache_set(h->cache, KEYSPACE_HISTORY + at->table, at->group, record, at->record.size > 0);
+        return;
+    }
+    struct value *both = at->table == STORE_TXNS
+                             ? join_records(h, view_value(record), select_record(old, STORE_BRANCHES))
+                             : join_records(h, select_record(old, STORE_TXNS), view_value(record));
+    value_drop(record);
+    cache_set(h->cache, KEYSPACE_HISTORY + STORE_TXNS, at->group, both, old.size > 0);
 }
 
 /* ---- spilled groups ---- */
@@ -174,7 +172,7 @@ static void write_row_count(struct history *h, const struct location *at, uint64
         row_put_u8(&w, RECORD_SPILLED);
         row_put_u64(&w, rows);
     }
-    cache_set(h->cache, KEYSPACE_HISTORY + at->table, at->group, record, true);
+    write_record(h, at, record);
 }
 
 static uint64_t read_row_count(struct assent_bytes record)
@@ -223,7 +221,7 @@ static uint64_t spill_record(struct history *h, const struct location *at)
 {
     uint64_t rows = 0;
     struct store_key key;
-    for (struct packed_row row = {.end = 1}; read_next_row(view_record(at), &row); rows++)
+    for (struct packed_row row = {.end = 1}; record_read_next_row(at->record, &row); rows++)
         write_spilled_row(h, at->table, join_key(&key, at->group, &row), &row.value, ABSENT);
     return rows;
 }
@@ -236,22 +234,22 @@ static struct measure change_grouped_row(struct history *h, const struct locatio
 {
     struct measure old = absent;
     uint64_t rows;
-    if (is_spilled(at->record)) {
-        rows = read_row_count(value_bytes(at->record));
+    if (has_kind(at->record, RECORD_SPILLED)) {
+        rows = read_row_count(at->record);
         const struct value *row = cache_get(h->cache, KEYSPACE_SPILLED + at->table, at->key);
         if (row != NULL)
             old = measure_spilled_row(at->table, at->key, value_bytes(row));
         else if (value == NULL)
             return absent;
     } else {
-        struct packed_row row;
-        if (find_packed_row(at, &row))
-            old = measure_value(at->table, at->key, &row.value);
+        struct record_change change = {.record = at->record, .suffix = at->suffix, .value = value};
+        if (record_find_row(at->record, at->suffix, &change.row))
+            old = measure_value(at->table, at->key, &change.row.value);
         else if (value == NULL)
             return absent;
         if (value == NULL ||
-            (value->size <= SMALL_BYTES_MAX && measure_record(at, &row, value) <= PACKED_BYTES_MAX)) {
-            rewrite_record(h, at, &row, value);
+            (value->size <= SMALL_BYTES_MAX && record_measure_change(&change) <= PACKED_BYTES_MAX)) {
+            write_record(h, at, record_apply_change(&h->values, &change));
             return old;
         }
         rows = spill_record(h, at);
@@ -259,6 +257,40 @@ static struct measure change_grouped_row(struct history *h, const struct locatio
     write_spilled_row(h, at->table, at->key, value, old.size);
     write_row_count(h, at, rows + (value != NULL) - (old.size != ABSENT));
     return old;
+}
+
+static bool is_queued(const struct history *h, enum store_table table, struct assent_bytes key)
+{
+    const uint8_t queue = partition_find_queue(table);
+    return h->dense && queue != 0 && key.base[0] == queue;
+}
+
+/* The same for a row of a table that is not grouped.  It has either a key of its own or a place in a page. */
+static struct measure change_single_row(struct history *h, enum store_table table, struct assent_bytes key,
+                                        const struct assent_bytes *value, bool is_new)
+{
+    struct page_position at;
+    const bool queued = is_queued(h, table, key);
+    const bool fits = queued && value != NULL && key.size + value->size <= PAGE_ROW_BYTES_MAX;
+    struct measure before = absent;
+    if (queued && !is_new && pages_find_row(h->cache, table, key, &at)) {
+        before = measure_value(table, key, &at.row.value);
+        pages_change_row(h->cache, &h->values, &at, key, fits ? value : NULL);
+        if (fits || value == NULL)
+            return before;
+        is_new = true;
+    }
+    const struct value *old = is_new ? NULL : cache_get(h->cache, KEYSPACE_HISTORY + table, key);
+    if (old != NULL)
+        before = measure_row(table, key, value_bytes(old), old->size);
+    if (old == NULL && fits) {
+        (void)pages_find_row(h->cache, table, key, &at);
+        pages_change_row(h->cache, &h->values, &at, key, value);
+    } else if (old != NULL || value != NULL) {
+        cache_set(h->cache, KEYSPACE_HISTORY + table, key,
+                  value != NULL ? value_copy(&h->values, *value) : NULL, old != NULL);
+    }
+    return before;
 }
 
 static void count_change(struct totals *t, enum store_table table, struct assent_bytes key,
@@ -280,17 +312,12 @@ static bool change_row(struct history *h, enum store_table table, struct assent_
                        const struct assent_bytes *value, bool is_new)
 {
     const struct measure after = measure_value(table, key, value);
-    struct measure before = absent;
+    struct measure before;
     if (partition_classify_table(table) == PARTITION_GROUPED) {
         const struct location at = is_new ? split_key(table, key) : locate_row(h, table, key);
         before = change_grouped_row(h, &at, value);
     } else {
-        const struct value *old = is_new ? NULL : cache_get(h->cache, KEYSPACE_HISTORY + table, key);
-        if (old != NULL)
-            before = measure_row(table, key, value_bytes(old), old->size);
-        if (old != NULL || value != NULL)
-            cache_set(h->cache, KEYSPACE_HISTORY + table, key,
-                      value != NULL ? value_copy(&h->values, *value) : NULL, old != NULL);
+        before = change_single_row(h, table, key, value, is_new);
     }
     count_change(&h->totals, table, key, before, after);
     return before.size != ABSENT;
@@ -316,7 +343,7 @@ bool history_delete(struct history *h, enum store_table table, struct assent_byt
 
 void history_remove_key(struct history *h, enum store_table table, struct assent_bytes key)
 {
-    assert(partition_classify_table(table) != PARTITION_GROUPED);
+    assert(partition_classify_table(table) != PARTITION_GROUPED && !is_queued(h, table, key));
     cache_set(h->cache, KEYSPACE_HISTORY + table, key, NULL, true);
     count_change(&h->totals, table, key, measure_value(table, key, &nothing), absent);
 }
@@ -327,6 +354,13 @@ void history_assume_absent(struct history *h, enum store_table table, struct ass
     cache_assume_absent(h->cache, KEYSPACE_HISTORY + table, group);
 }
 
+void history_make_dense(struct history *h)
+{
+    if (!h->dense)
+        cache_set(h->cache, KEYSPACE_DENSE, bytes_of("dense"), value_copy(&h->values, nothing), false);
+    h->dense = true;
+}
+
 /* ---- scans ---- */
 
 uint64_t history_hash_row(enum store_table table, struct assent_bytes key, struct assent_bytes value)
@@ -334,13 +368,27 @@ uint64_t history_hash_row(enum store_table table, struct assent_bytes key, struc
     return measure_value(table, key, &value).hash;
 }
 
+static uint64_t count_rows(struct totals *t, enum store_table table, struct assent_bytes group,
+                           struct assent_bytes record)
+{
+    struct store_key joined;
+    if (has_kind(record, RECORD_SPILLED))
+        return read_row_count(record);
+    for (struct packed_row row = {.end = 1}; record_read_next_row(record, &row);) {
+        const struct assent_bytes key = join_key(&joined, group, &row);
+        count_change(t, table, key, absent, measure_value(table, key, &row.value));
+    }
+    return 0;
+}
+
 uint64_t history_count_record(struct totals *t, unsigned keyspace, struct assent_bytes key,
                               struct assent_bytes record)
 {
-    struct store_key joined;
     const enum store_table table = (enum store_table)(keyspace % (KEYSPACE_SPILLED - KEYSPACE_HISTORY));
     if (keyspace >= KEYSPACE_NR || table >= STORE_TABLE_NR)
         return 1;
+    if (keyspace >= KEYSPACE_PAGES)
+        return count_rows(t, table, nothing, record);
     if (keyspace >= KEYSPACE_LARGE)
         return 0 - history_hash_row(table, key, record);
     if (keyspace >= KEYSPACE_SPILLED) {
@@ -352,13 +400,10 @@ uint64_t history_count_record(struct totals *t, unsigned keyspace, struct assent
         count_change(t, table, key, absent, measure_value(table, key, &record));
         return 0;
     }
-    if (record.base[0] == RECORD_SPILLED)
-        return read_row_count(record);
-    for (struct packed_row row = {.end = 1}; read_next_row(record, &row);) {
-        const struct assent_bytes row_key = join_key(&joined, key, &row);
-        count_change(t, table, row_key, absent, measure_value(table, row_key, &row.value));
-    }
-    return 0;
+    if (table != STORE_TXNS)
+        return count_rows(t, table, key, record);
+    return count_rows(t, STORE_TXNS, key, select_record(record, STORE_TXNS)) +
+           count_rows(t, STORE_BRANCHES, key, select_record(record, STORE_BRANCHES));
 }
 
 /* ---- reads ---- */
@@ -366,6 +411,12 @@ uint64_t history_count_record(struct totals *t, unsigned keyspace, struct assent
 bool history_get(struct history *h, enum store_table table, struct assent_bytes key,
                  struct assent_bytes *value, size_t *size)
 {
+    struct page_position queued;
+    if (is_queued(h, table, key) && pages_find_row(h->cache, table, key, &queued)) {
+        (void)values_hold(&h->values, queued.page);
+        *value = queued.row.value;
+        return true;
+    }
     if (partition_classify_table(table) != PARTITION_GROUPED) {
         struct value *row = cache_get(h->cache, KEYSPACE_HISTORY + table, key);
         if (row != NULL)
@@ -373,16 +424,16 @@ bool history_get(struct history *h, enum store_table table, struct assent_bytes 
         return row != NULL;
     }
     const struct location at = locate_row(h, table, key);
-    if (is_spilled(at.record)) {
+    if (has_kind(at.record, RECORD_SPILLED)) {
         struct value *row = cache_get(h->cache, KEYSPACE_SPILLED + table, key);
         if (row != NULL)
             *value = read_spilled_row(h, table, key, row, size);
         return row != NULL;
     }
     struct packed_row row;
-    if (!find_packed_row(&at, &row))
+    if (!record_find_row(at.record, at.suffix, &row))
         return false;
-    (void)values_hold(&h->values, at.record);
+    (void)values_hold(&h->values, at.holder);
     *value = row.value;
     return true;
 }
@@ -390,19 +441,12 @@ bool history_get(struct history *h, enum store_table table, struct assent_bytes 
 static bool search_packed_record(struct history *h, const struct location *at, bool forward,
                                  struct store_key *key, struct assent_bytes *value)
 {
-    struct packed_row found = {.end = 0};
-    for (struct packed_row row = {.end = 1}; read_next_row(view_record(at), &row);) {
-        if (at->key.size > 0 && (bytes_compare(row.suffix, at->suffix) >= 0) != forward)
-            continue;
-        found = row;
-        if (forward)
-            break;
-    }
-    if (found.end == 0)
+    struct packed_row found;
+    if (!record_search(at->record, at->key.size > 0 ? &at->suffix : NULL, forward, &found))
         return false;
     (void)join_key(key, at->group, &found);
     if (value != NULL) {
-        (void)values_hold(&h->values, at->record);
+        (void)values_hold(&h->values, at->holder);
         *value = found.value;
     }
     return true;
@@ -412,7 +456,7 @@ static bool search_packed_record(struct history *h, const struct location *at, b
 static bool search_group(struct history *h, const struct location *at, bool forward, struct store_key *key,
                          struct assent_bytes *value)
 {
-    if (!is_spilled(at->record))
+    if (!has_kind(at->record, RECORD_SPILLED))
         return search_packed_record(h, at, forward, key, value);
     struct value *row = NULL;
     if (at->group.base[at->group.size - 1] == 0) {
@@ -428,10 +472,51 @@ static bool search_group(struct history *h, const struct location *at, bool forw
     return row != NULL;
 }
 
+/* Where a search continues once it has passed `key`. */
+static struct assent_bytes pass_key(struct assent_bytes key, bool forward, uint8_t buffer[STORE_KEY_MAX + 1])
+{
+    memcpy(buffer, key.base, key.size);
+    buffer[key.size] = 0;
+    return (struct assent_bytes){buffer, key.size + forward};
+}
+
+static bool is_nearer(const struct store_key *a, const struct store_key *b, bool forward)
+{
+    const int order = bytes_compare(key_bytes(a), key_bytes(b));
+    return forward ? order < 0 : order > 0;
+}
+
+static struct cache_search use_second_scan(struct cache_search search)
+{
+    search.scan = search.scan != NULL ? search.scan + 1 : NULL;
+    return search;
+}
+
+/* A search in BRANCHES without a prefix also passes the transactions that have no branches. */
+static bool find_group(struct history *h, enum store_table table, struct cache_search search,
+                       struct store_key *group)
+{
+    uint8_t buffer[STORE_KEY_MAX + 1];
+    struct store_key next;
+    const bool found = !(may_join(h, table) && table == STORE_TXNS) &&
+                       cache_find(h->cache, KEYSPACE_HISTORY + table, &search, group) != NULL;
+    for (search = use_second_scan(search); may_join(h, table);) {
+        const struct value *stored = cache_find(h->cache, KEYSPACE_HISTORY + STORE_TXNS, &search, &next);
+        if (stored == NULL || (found && !is_nearer(&next, group, search.forward)))
+            break;
+        if (select_record(value_bytes(stored), table).size > 0) {
+            *group = next;
+            return true;
+        }
+        search.from = pass_key(key_bytes(&next), search.forward, buffer);
+    }
+    return found;
+}
+
 static bool find_grouped_row(struct history *h, enum store_table table, const struct cache_search *search,
                              struct store_key *key, struct assent_bytes *value)
 {
-    uint8_t after[STORE_KEY_MAX + 2];
+    uint8_t buffer[STORE_KEY_MAX + 1];
     struct store_key group;
     struct cache_search groups = *search;
     groups.prefix = cut_group(search->prefix);
@@ -443,16 +528,12 @@ static bool find_grouped_row(struct history *h, enum store_table table, const st
         if (groups.prefix.size > 0 && groups.prefix.base[groups.prefix.size - 1] == 0 &&
             bytes_equal(groups.prefix, at.group))
             return false; /* no other group has this prefix */
-        if (search->forward) {
-            memcpy(after, at.group.base, at.group.size);
-            after[at.group.size] = 0;
-            groups.from = (struct assent_bytes){after, at.group.size + 1};
-        }
+        groups.from = pass_key(at.group, search->forward, buffer);
     }
-    struct value *record = cache_find(h->cache, KEYSPACE_HISTORY + table, &groups, &group);
-    if (record == NULL)
+    if (!find_group(h, table, groups, &group))
         return false;
-    const struct location at = {table, nothing, key_bytes(&group), nothing, record};
+    struct location at = locate_row(h, table, key_bytes(&group));
+    at.key = nothing;
     if (!search_group(h, &at, search->forward, key, value))
         cache_report_damage(h->cache, "the rows of a large group are missing");
     return true;
@@ -466,5 +547,15 @@ bool history_find(struct history *h, enum store_table table, const struct cache_
     struct value *row = cache_find(h->cache, KEYSPACE_HISTORY + table, search, key);
     if (row != NULL && value != NULL)
         *value = values_hold(&h->values, row);
-    return row != NULL;
+    struct page_position at;
+    const uint8_t queue = partition_find_queue(table);
+    if (!h->dense || queue == 0 || !pages_search(h->cache, table, queue, use_second_scan(*search), &at) ||
+        (row != NULL && (bytes_compare(at.row.suffix, key_bytes(key)) < 0) != search->forward))
+        return row != NULL;
+    (void)join_key(key, nothing, &at.row);
+    if (value != NULL) {
+        (void)values_hold(&h->values, at.page);
+        *value = at.row.value;
+    }
+    return true;
 }

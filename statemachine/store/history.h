@@ -9,6 +9,7 @@ struct history {
     struct cache *cache;
     struct values values;
     struct totals totals; /* of the live rows too */
+    bool dense;           /* see store_make_dense() */
 };
 
 /* `size` NULL: read the whole value; else as store_get_prefix(). */
@@ -25,7 +26,10 @@ bool history_delete(struct history *h, enum store_table table, struct assent_byt
 /* These two: shortcuts.h. */
 void history_remove_key(struct history *h, enum store_table table, struct assent_bytes key);
 void history_assume_absent(struct history *h, enum store_table table, struct assent_bytes group);
-/* The result may lack search->prefix, and then no row has it.  `value` may be NULL. */
+void history_make_dense(struct history *h);
+/* The result may lack search->prefix, and then no row has it.  `value` may be NULL.  search->scan, if any,
+ * points to HISTORY_SCANS of them. */
+#define HISTORY_SCANS 2
 bool history_find(struct history *h, enum store_table table, const struct cache_search *search,
                   struct store_key *key, struct assent_bytes *value);
 
@@ -46,5 +50,7 @@ enum partition {
 };
 enum partition partition_classify_table(enum store_table table);
 bool partition_is_history(enum store_table table, struct assent_bytes key);
+/* The first byte of the keys that form the table's queue (pages.h); 0: it has none. */
+uint8_t partition_find_queue(enum store_table table);
 
 #endif /* STATEMACHINE_HISTORY_H */

@@ -6,6 +6,7 @@
 
 #define TIMER_REMOVAL_BIT 0x80 /* timer.c */
 #define REPLY_OF_SESSION  0    /* session.c */
+#define REPLY_BY_TIME     2
 /* txn_index.h and txn_status.h */
 enum { INDEX_STATUS = 4, INDEX_BUSINESS_KEY = 6, INDEX_INCARNATION = 8 };
 enum { STATUS_COMMITTED = 4, STATUS_ROLLED_BACK = 6, STATUS_STOPPED = 9 };
@@ -20,6 +21,11 @@ static const enum partition partitions[STORE_TABLE_NR] = {
 enum partition partition_classify_table(enum store_table table)
 {
     return partitions[table];
+}
+
+uint8_t partition_find_queue(enum store_table table)
+{
+    return table == STORE_TIMERS ? TIMER_REMOVAL_BIT : table == STORE_REPLIES ? REPLY_BY_TIME : 0;
 }
 
 static bool is_history_index(struct assent_bytes key)

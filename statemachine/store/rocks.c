@@ -60,7 +60,7 @@ static const char fixed_options[] =
     "max_bytes_for_level_multiplier=6;compression=kLZ4Compression;"
     /* Payloads go to blob files, which compactions do not rewrite.  Most expire as a whole; collection only
      * moves what outlives its neighbours. */
-    "enable_blob_files=true;min_blob_size=640;blob_compression_type=kLZ4Compression;"
+    "enable_blob_files=true;blob_compression_type=kLZ4Compression;"
     "enable_blob_garbage_collection=true;blob_garbage_collection_age_cutoff=0.1;"
     "blob_garbage_collection_force_threshold=0.5;";
 
@@ -237,8 +237,9 @@ static rocksdb_options_t *create_options(const struct rocks *rocks, uint64_t mem
     char text[sizeof fixed_options + 256];
     snprintf(text, sizeof text,
              "%swrite_buffer_size=%" PRIu64 ";target_file_size_base=%" PRIu64
-             ";max_bytes_for_level_base=%" PRIu64 ";max_open_files=%u;disable_auto_compactions=%s",
-             fixed_options, rocks->file_bytes, rocks->file_bytes, memory_bytes / 2,
+             ";max_bytes_for_level_base=%" PRIu64
+             ";min_blob_size=%d;max_open_files=%u;disable_auto_compactions=%s",
+             fixed_options, rocks->file_bytes, rocks->file_bytes, memory_bytes / 2, ROCKS_BLOB_BYTES_MIN,
              descriptors_read_budget().store_files, rocks->compactions_paused ? "true" : "false");
     rocksdb_options_t *defaults = rocksdb_options_create(), *options = rocksdb_options_create();
     rocksdb_get_options_from_string(defaults, text, options, error);

@@ -9,6 +9,9 @@
 #include "statemachine/store/backlog.h"
 #include "statemachine/store/values.h"
 
+/* Values of this size go to blob files, which compactions do not rewrite. */
+#define ROCKS_BLOB_BYTES_MIN 640
+
 struct rocks;
 struct rocks_snapshot;
 struct rocks_iterator;

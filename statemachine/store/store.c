@@ -16,7 +16,7 @@
 #define PLACE_FORMAT 2 /* what another format kept is built anew */
 #define PLACE_SIZE   (1 + 3 * 8 + STORE_EXTRA_MAX)
 /* A read transaction passes each row once. */
-#define READER_CACHE_BYTES 16384
+#define READER_CACHE_BYTES 65536
 
 static const char place_key[] = "place";
 
@@ -154,7 +154,8 @@ struct store_txn *store_begin_read(struct store *store)
     txn->write = false;
     txn->history = h;
     txn->snapshot = rocks_take_snapshot(store->rocks);
-    *h = (struct history){.values.dir = store->dir, .totals = store->history.totals};
+    *h = (struct history){
+        .values.dir = store->dir, .totals = store->history.totals, .dense = store->history.dense};
     h->cache = cache_open(store->rocks, txn->snapshot, &h->values, READER_CACHE_BYTES);
     return txn;
 }
@@ -320,6 +321,12 @@ void store_assume_absent(struct store_txn *txn, enum store_table table, struct a
     key_init(&group);
     key_text(&group, text);
     history_assume_absent(txn->history, table, key_bytes(&group));
+}
+
+void store_make_dense(struct store_txn *txn)
+{
+    assert(txn->write);
+    history_make_dense(txn->history);
 }
 
 uint64_t store_writes(const struct store *store, enum store_table table)

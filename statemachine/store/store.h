@@ -133,6 +133,10 @@ bool store_first(struct store_txn *txn, enum store_table table, struct assent_by
  * was read is fresh. */
 uint64_t store_writes(const struct store *store, enum store_table table);
 
+/* From now on, store new history in the layout with fewer keys (history.c).  No result changes, but versions
+ * that lack it can no longer read the files.  It lasts until the content is replaced. */
+void store_make_dense(struct store_txn *txn);
+
 /* Reading history makes a copy, which lives until the next store_begin() or the end of the read transaction.
  * A caller that reads many frees those made since a mark. */
 uint32_t store_mark_values(const struct store_txn *txn);

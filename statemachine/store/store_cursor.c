@@ -10,7 +10,7 @@
 struct cursor {
     struct store_txn *txn;
     enum store_table table;
-    struct cache_scan *live_scan, *history_scan;
+    struct cache_scan *live_scan, *history_scans[HISTORY_SCANS];
     struct store_key prefix;
     size_t last_size;
     uint8_t last[STORE_KEY_MAX + 1]; /* the key it stands on, and a zero byte */
@@ -21,7 +21,8 @@ static void init_cursor(struct cursor *x, struct store_txn *txn, enum store_tabl
 {
     x->txn = txn;
     x->table = table;
-    x->live_scan = x->history_scan = NULL;
+    x->live_scan = NULL;
+    memset(x->history_scans, 0, sizeof x->history_scans);
     key_init(&x->prefix);
     key_tail(&x->prefix, prefix);
     x->last_size = 0;
@@ -45,7 +46,8 @@ void store_cursor_close(struct store_cursor *c)
     if (x == NULL)
         return;
     cache_close_scan(x->live_scan);
-    cache_close_scan(x->history_scan);
+    for (int i = 0; i < HISTORY_SCANS; i++)
+        cache_close_scan(x->history_scans[i]);
     free(x);
     c->cursor = NULL;
 }
@@ -88,7 +90,7 @@ static bool move_cursor(struct cursor *x, struct assent_bytes from, bool forward
     struct assent_bytes found_key, found_value, history_value = {NULL, 0};
     const struct assent_bytes prefix = key_bytes(&x->prefix);
     const struct cache_search search = {prefix, clamp_start(prefix, from, forward, buffer), forward,
-                                        step ? &x->history_scan : NULL};
+                                        step ? x->history_scans : NULL};
     const enum partition partition = partition_classify_table(x->table);
     bool found = partition <= PARTITION_MIXED && find_live_row(x, search, &found_key, &found_value);
     if (partition >= PARTITION_MIXED &&

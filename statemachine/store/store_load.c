@@ -31,6 +31,8 @@ static void load_live_row(void *data, struct assent_bytes key, struct assent_byt
         l->known = totals_decode_counters(value, &l->counters);
     } else if (keyspace == KEYSPACE_SUMS) {
         l->has_sums = totals_decode_sums(value, &l->sums, &l->index, &l->digest);
+    } else if (keyspace == KEYSPACE_DENSE) {
+        l->store->history.dense = true;
     } else if (l->known && keyspace >= KEYSPACE_LIVE && keyspace < KEYSPACE_LIVE + STORE_TABLE_NR) {
         const enum store_table table = (enum store_table)(keyspace - KEYSPACE_LIVE);
         (void)live_put(l->store->live, table, key, value, &l->found.live[table]);

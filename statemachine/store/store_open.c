@@ -191,7 +191,7 @@ static int open_parts(struct store *s, bool verify, enum store_found *found, cha
 {
     s->history.totals = (struct totals){.bytes = 0};
     s->writer = (struct store_txn){.store = s, .history = &s->history, .write = true};
-    s->unsettled = s->behind = false;
+    s->unsettled = s->behind = s->history.dense = false;
     int code = rocks_open(&s->rocks, s->dir, s->memory_bytes, err, err_size);
     if (code == ASSENT_OK)
         code = live_open(&s->live, s->dir, &s->limit_bytes, err, err_size);

@@ -77,12 +77,17 @@ static void run_transactions(struct sm_harness *h, int from, int to)
     store_settle(sm_store(h->sm));
 }
 
-/* The timer of the setting's audit row comes after those of all transactions. */
-static void configure_cluster(struct sm_harness *h)
+static void raise_level(struct sm_harness *h, int level)
 {
     char args[100];
-    snprintf(args, sizeof args, "{'level':%d,'draw':9,'cluster':8,'incarnation':1}", LEVEL_NEWEST);
+    snprintf(args, sizeof args, "{'level':%d,'draw':9,'cluster':8,'incarnation':1}", level);
     assert_int_equal(sm_run(h, COMMAND_FEATURE_LEVEL, args), ASSENT_OK);
+}
+
+/* The timer of the setting's audit row comes after those of all transactions. */
+static void configure_cluster(struct sm_harness *h, int level)
+{
+    raise_level(h, level);
     assert_int_equal(sm_run(h, COMMAND_SETTINGS_PUT, "{'by':'me','reason':'test','retentionMs':60000}"),
                      ASSENT_OK);
     store_settle(sm_store(h->sm));
@@ -93,7 +98,7 @@ static void a_finished_transaction_costs_one_lookup_and_leaves_nothing_in_the_li
 {
     enum { N = 200, FIRST = 300 /* by then the store has noticed where timers go */ };
     struct sm_harness *h = *state;
-    configure_cluster(h);
+    configure_cluster(h, LEVEL_NEWEST);
     run_transactions(h, 0, FIRST);
     memset(&calls, 0, sizeof calls);
     run_transactions(h, FIRST, FIRST + N);
@@ -101,8 +106,9 @@ static void a_finished_transaction_costs_one_lookup_and_leaves_nothing_in_the_li
     assert_in_range(calls.seeks, 0, 5);
     assert_int_equal(calls.unordered, 0);
     assert_int_equal(calls.writes[KEYSPACE_HISTORY + STORE_TXNS], N);
-    assert_int_equal(calls.writes[KEYSPACE_HISTORY + STORE_BRANCHES], N / 2);
-    assert_int_equal(calls.writes[KEYSPACE_HISTORY + STORE_TIMERS], N);
+    assert_int_equal(calls.writes[KEYSPACE_HISTORY + STORE_BRANCHES], 0);
+    assert_int_equal(calls.writes[KEYSPACE_HISTORY + STORE_TIMERS], 0);
+    assert_in_range(calls.writes[KEYSPACE_PAGES + STORE_TIMERS], 1, N / 8);
     assert_int_equal(calls.writes[KEYSPACE_HISTORY + STORE_TXN_INDEX], 2 * N);
     for (int t = 0; t < STORE_TABLE_NR; t++)
         assert_in_range(calls.writes[KEYSPACE_LIVE + t], 0, 5);
@@ -122,14 +128,14 @@ static void expiry_reads_no_index_rows_and_keeps_the_totals_right(void **state)
 {
     enum { N = 50 };
     struct sm_harness *h = *state;
-    configure_cluster(h);
+    configure_cluster(h, LEVEL_NEWEST);
     run_transactions(h, 0, N);
     restart_state(h);
     memset(&calls, 0, sizeof calls);
     h->now_us += INT64_C(61000000);
     for (int i = 0; i < N; i++)
         assert_int_equal(sm_run(h, COMMAND_TICK, "{}"), ASSENT_OK);
-    assert_in_range(calls.gets, N + N / 2, 2 * N); /* the head and the branches */
+    assert_in_range(calls.gets, N - 1, N + 2); /* one record for the head and the branches */
     for (int pass = 0; pass < 2; pass++) {
         assert_int_equal(store_count(sm_read(h->sm), STORE_TXN_INDEX), pass == 0 ? 0 : 2 * N + 2);
         assert_int_equal(store_count(sm_read(h->sm), STORE_BRANCHES), pass == 0 ? 0 : N);
@@ -137,6 +143,30 @@ static void expiry_reads_no_index_rows_and_keeps_the_totals_right(void **state)
         restart_state(h);                              /* which checks all rows against the totals */
     }
     assert_int_equal(store_count(sm_read(h->sm), STORE_TXNS), 2 * N);
+}
+
+/* Below level 18 a node may return to a version that knows only the former layout. */
+static void the_dense_layout_waits_for_its_level_and_rows_of_both_layouts_expire(void **state)
+{
+    enum { N = 50 };
+    struct sm_harness *h = *state;
+    memset(&calls, 0, sizeof calls);
+    configure_cluster(h, 17);
+    run_transactions(h, 0, N);
+    assert_int_equal(calls.writes[KEYSPACE_HISTORY + STORE_BRANCHES], N / 2);
+    assert_int_equal(calls.writes[KEYSPACE_DENSE] + calls.writes[KEYSPACE_PAGES + STORE_TIMERS], 0);
+    raise_level(h, 18);
+    run_transactions(h, N, 2 * N);
+    assert_int_equal(calls.writes[KEYSPACE_HISTORY + STORE_BRANCHES], N / 2);
+    assert_int_equal(calls.writes[KEYSPACE_DENSE], 1);
+    restart_state(h);
+    assert_int_equal(store_count(sm_read(h->sm), STORE_BRANCHES), 2 * N);
+    h->now_us += INT64_C(61000000);
+    for (int i = 0; i < N; i++)
+        assert_int_equal(sm_run(h, COMMAND_TICK, "{}"), ASSENT_OK);
+    restart_state(h);
+    assert_int_equal(store_count(sm_read(h->sm), STORE_TXNS) + store_count(sm_read(h->sm), STORE_BRANCHES),
+                     0);
 }
 
 static unsigned count_lookups_of_puts(uint64_t from, uint64_t to)
@@ -271,6 +301,8 @@ int main(void)
             a_finished_transaction_costs_one_lookup_and_leaves_nothing_in_the_live_state, sm_harness_setup,
             sm_harness_teardown),
         cmocka_unit_test_setup_teardown(expiry_reads_no_index_rows_and_keeps_the_totals_right,
+                                        sm_harness_setup, sm_harness_teardown),
+        cmocka_unit_test_setup_teardown(the_dense_layout_waits_for_its_level_and_rows_of_both_layouts_expire,
                                         sm_harness_setup, sm_harness_teardown),
         STORE_CASE(increasing_keys_need_no_lookup_until_they_reach_stored_ones),
         STORE_CASE(the_search_for_the_next_stored_key_gives_up_among_deleted_ones),

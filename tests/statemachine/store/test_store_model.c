@@ -14,8 +14,8 @@
 
 enum { ROWS_MAX = 2000, KEY_BYTES_MAX = 4, VALUE_BYTES_MAX = 9000, BATCHES = 400 };
 
-/* One of each kind of partition.c. */
-static const enum store_table tables[] = {STORE_WORK, STORE_TIMERS, STORE_AUDIT, STORE_BRANCHES};
+/* One of each kind of partition.c, and both that share records. */
+static const enum store_table tables[] = {STORE_WORK, STORE_TIMERS, STORE_AUDIT, STORE_BRANCHES, STORE_TXNS};
 #define TABLES (sizeof tables / sizeof tables[0])
 
 struct key {
@@ -79,12 +79,14 @@ static bool has_key_at(const struct model *m, uint32_t i, struct assent_bytes ke
 static void put_row(struct store_txn *txn, size_t t)
 {
     const bool is_counter = draw_below(3) == 0; /* a few rows are overwritten often, mostly with one size */
-    static const uint32_t sizes[] = {1, 20, 20, 20, 20, 20, 700, 700, 4200, VALUE_BYTES_MAX};
+    static const uint32_t sizes[] = {1, 20, 20, 20, 20, 220, 220, 700, 4200, VALUE_BYTES_MAX};
     struct model *m = &models[t];
     struct row row = {.key = draw_key(1, is_counter ? 1 : KEY_BYTES_MAX)};
     row.size =
         is_counter ? 8 + draw_below(8) / 7 : draw_below(sizes[draw_below(sizeof sizes / sizeof sizes[0])]);
     row.seed = (uint8_t)draw_below(256);
+    if (tables[t] == STORE_TIMERS && draw_below(2) == 0) /* so that the queue has many pages */
+        row.key.bytes[0] = 0x80;
     const uint32_t i = find_position(m, view_key(&row.key));
     if (!has_key_at(m, i, view_key(&row.key)))
         memmove(&m->rows[i + 1], &m->rows[i], (m->n++ - i) * sizeof row);
@@ -177,7 +179,9 @@ static void write_batch(uint64_t index)
 {
     struct store_txn *txn = store_begin(store);
     const uint32_t puts = index / 50 % 2 == 0 ? 6 : 1; /* tables grow and shrink in turn */
-    for (uint32_t n = draw_below(60); n > 0; n--) {
+    if (draw_below(30) == 0)                           /* a restore ends that, so rows of both layouts meet */
+        store_make_dense(txn);
+    for (uint32_t n = draw_below(75); n > 0; n--) {
         const size_t t = draw_below(TABLES);
         const uint32_t choice = draw_below(puts + 5);
         if (choice < puts)

@@ -49,6 +49,18 @@ static void store_every_form(uint64_t index)
     store_settle(store);
 }
 
+static void store_dense_forms(void)
+{
+    struct store_txn *txn = store_begin(store);
+    store_make_dense(txn);
+    store_put(txn, STORE_TXNS, KEY("joined\0a"), KEY("1"));
+    store_put(txn, STORE_BRANCHES, KEY("joined\0a"), KEY("2"));
+    store_put(txn, STORE_TIMERS, KEY("\200a"), KEY(""));
+    store_put(txn, STORE_TIMERS, KEY("\200b"), KEY(""));
+    store_commit(txn);
+    store_settle(store);
+}
+
 /* Change a key of RocksDB without the store's knowledge.  An empty value deletes it. */
 static void change_key(unsigned keyspace, struct assent_bytes key, struct assent_bytes bytes)
 {
@@ -84,12 +96,18 @@ static void every_complete_scan_notices_a_wrong_row(void **state)
         {KEYSPACE_HISTORY + STORE_TXNS, KEY("spilled\0"), KEY("")},
         {KEYSPACE_SPILLED + STORE_TXNS, KEY("spilled\0small"), KEY("")},
         {KEYSPACE_LARGE + STORE_TXNS, KEY("spilled\0large"), KEY("")},
+        {KEYSPACE_HISTORY + STORE_TXNS, KEY("joined\0"), KEY("")},
+        {KEYSPACE_HISTORY + STORE_TXNS, KEY("joined\0"), KEY("\1\0\1\0\1a1")}, /* without its branch */
+        {KEYSPACE_PAGES + STORE_TIMERS, KEY("\201"), KEY("")},
+        {KEYSPACE_PAGES + STORE_TIMERS, KEY("\201"), KEY("\1\0\2\0\0\200a")},
     };
     (void)state;
     for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
         char checkpoint[400];
         snprintf(checkpoint, sizeof checkpoint, "%s/%zu", dir, i);
         store_every_form(5);
+        store_dense_forms();
+        reopen(STORE_FOUND_WHOLE);
         change_key(changes[i].keyspace, changes[i].key, changes[i].value);
         expect_broken("the state is damaged", write_image, NULL);
         assert_int_equal(unlink(join_path("a/rocksdb/damaged")), 0);
