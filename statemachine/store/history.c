@@ -408,6 +408,15 @@ uint64_t history_count_record(struct totals *t, unsigned keyspace, struct assent
 
 /* ---- reads ---- */
 
+/* A listing reads thousands of heads, and must not hold the payloads beside them. */
+static struct assent_bytes hold_row(struct history *h, const struct location *at, struct assent_bytes value)
+{
+    if (at->table == STORE_TXNS && at->holder->size > 2 * at->record.size)
+        return values_hold_copy(&h->values, value);
+    (void)values_hold(&h->values, at->holder);
+    return value;
+}
+
 bool history_get(struct history *h, enum store_table table, struct assent_bytes key,
                  struct assent_bytes *value, size_t *size)
 {
@@ -433,8 +442,7 @@ bool history_get(struct history *h, enum store_table table, struct assent_bytes 
     struct packed_row row;
     if (!record_find_row(at.record, at.suffix, &row))
         return false;
-    (void)values_hold(&h->values, at.holder);
-    *value = row.value;
+    *value = hold_row(h, &at, row.value);
     return true;
 }
 
@@ -445,10 +453,8 @@ static bool search_packed_record(struct history *h, const struct location *at, b
     if (!record_search(at->record, at->key.size > 0 ? &at->suffix : NULL, forward, &found))
         return false;
     (void)join_key(key, at->group, &found);
-    if (value != NULL) {
-        (void)values_hold(&h->values, at->holder);
-        *value = found.value;
-    }
+    if (value != NULL)
+        *value = hold_row(h, at, found.value);
     return true;
 }
 

@@ -10,7 +10,7 @@
 #include "assent/error.h"
 #include "sm_harness.h"
 #include "statemachine/shared/sm.h"
-#include "statemachine/store/history.h"
+#include "statemachine/store/store_private.h"
 #include "store_case.h"
 
 #define POLLS_MAX 6000
@@ -169,6 +169,21 @@ static void the_dense_layout_waits_for_its_level_and_rows_of_both_layouts_expire
                      0);
 }
 
+static void reading_a_head_does_not_hold_its_branches(void **state)
+{
+    static const uint8_t payload[4000];
+    const struct assent_bytes key = bytes_of("xid");
+    struct assent_bytes head;
+    struct store_txn *txn = store_begin(store);
+    (void)state;
+    store_make_dense(txn);
+    store_put(txn, STORE_BRANCHES, key, (struct assent_bytes){payload, sizeof payload});
+    store_put(txn, STORE_TXNS, key, bytes_of("head"));
+    assert_true(store_get(txn, STORE_TXNS, key, &head) && bytes_equal(head, bytes_of("head")));
+    assert_in_range(txn->history->values.held_bytes, head.size, 100);
+    store_commit(txn);
+}
+
 static unsigned count_lookups_of_puts(uint64_t from, uint64_t to)
 {
     struct store_key k;
@@ -304,6 +319,7 @@ int main(void)
                                         sm_harness_setup, sm_harness_teardown),
         cmocka_unit_test_setup_teardown(the_dense_layout_waits_for_its_level_and_rows_of_both_layouts_expire,
                                         sm_harness_setup, sm_harness_teardown),
+        STORE_CASE(reading_a_head_does_not_hold_its_branches),
         STORE_CASE(increasing_keys_need_no_lookup_until_they_reach_stored_ones),
         STORE_CASE(the_search_for_the_next_stored_key_gives_up_among_deleted_ones),
         STORE_CASE(the_front_of_a_queue_is_found_without_passing_its_deleted_rows),
