@@ -14,6 +14,7 @@ from assent import _unseen_writes
 def forget_outside_tables():
     """Each test stands for another program."""
     _unseen_writes.outside_tables.clear()
+    _unseen_writes.expiries.clear()
 
 
 @pytest.fixture(scope="session")

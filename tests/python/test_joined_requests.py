@@ -85,6 +85,25 @@ def test_a_redirected_or_challenged_request_runs_once(caller, service, http):
     assert caller.read_balances() == (0, 200)
 
 
+@for_services("fastapi-psycopg")
+def test_an_ignored_refusal_of_a_required_path_is_logged(caller, service, http, caplog):
+    for context, report in (contextlib.nullcontext, "logged"), (assent.outside, "logged"), (caller.debit, ""):
+        with expect_report(report, "was sent outside a transaction", caplog), context():
+            http.post(f"{service.url}/required/credit?id={caller.account}&amount=25")
+
+
+@for_services("fastapi-psycopg")
+def test_the_refusal_of_a_clients_retry_names_it(caller, service):
+    respond_in_turn(service, service.respond(503))
+    session = requests.Session()
+    session.trust_env = False
+    retry = requests.adapters.Retry(1, status_forcelist=[503], allowed_methods=None)
+    session.mount("http://", requests.adapters.HTTPAdapter(max_retries=retry))
+    with assent.requests.intercept(session, service.url, key=KEY) as http:
+        with pytest.raises(assent.Error, match="has probably retried"), caller.debit():
+            http.post(f"{service.url}/credit?id={caller.account}&amount=25")
+
+
 @for_services("fastapi-psycopg", "django-asgi")
 def test_a_redirect_commits_only_after_work(caller, service, http, caplog):
     url, hook = f"{service.url}/credit?id={caller.account}&amount=25", f"{service.url}/hook"

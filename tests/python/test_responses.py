@@ -270,6 +270,78 @@ def test_a_block_whose_writes_were_all_rolled_back_is_reported(participant, capl
             assert (participant.call(plan), participant.read_stored()) == (status, 100)
 
 
+FRAMEWORKS = ["django-alias-psycopg", "django-alias-mysqlclient", "flask-session-pymysql", "fastapi-session-asyncpg"]
+
+
+@pytest.mark.parametrize("kind", FRAMEWORKS)
+@pytest.mark.parametrize("place", ["before", "after"])
+def test_a_write_beside_the_block_is_reported(participant, place, caplog):
+    async def plan(participant, handle, open_block):
+        async def write():
+            with context():
+                await participant.add(handle, 1)
+                await resolve(handle == "bank" or handle.commit())
+
+        await (write() if place == "before" else participant.read_elsewhere())
+        async with open_block():  # of an empty compensation
+            pass
+        await (write() if place == "after" else participant.read_elsewhere())
+        return 200, {}
+
+    # The first call of a view reveals the guard's setting only after an earlier write.
+    for strict, context, report, status, balance in [
+            (False, contextlib.nullcontext, "logged", 200, 101), (True, contextlib.nullcontext, "logged", 200, 101),
+            (True, assent.outside, "", 200, 101), ("all", contextlib.nullcontext, "logged", 500, 100 + (place == "before")),
+            ("all", contextlib.nullcontext, "logged", 500, 100), ("all", assent.outside, "", 200, 101)]:
+        participant.guard = type(participant.guard)(key=None, strict=strict)
+        participant.begin()
+        with stacks.expect_report(report, "before or after its guarded block", caplog):
+            assert (participant.call(plan, "compensate"), participant.read_stored()) == (status, balance)
+
+
+@pytest.mark.parametrize("kind", FRAMEWORKS)
+def test_a_successful_action_without_a_write_is_reported(participant, caplog):
+    async def declare(participant, handle, open_block):
+        with assent.outside():
+            return await idle(participant, handle, open_block)
+
+    idle = respond_inside(200, amount=0)
+    for strict, plan, op, report, status in [
+            (False, idle, "action", "logged", 200), (True, idle, "try", "logged", 200), ("all", idle, "action", "logged", 500),
+            ("all", declare, "action", "", 200), ("all", idle, "compensate", "", 200),
+            ("all", respond_inside(200), "try", "", 200),
+            *(("all", respond_inside(status, amount=0), "action", "", status) for status in (202, 409, 425))]:
+        participant.guard = type(participant.guard)(key=None, strict=strict)
+        participant.begin()
+        with stacks.expect_report(report, "has changed no row", caplog):
+            assert participant.call(plan, op) == status
+
+
+@pytest.mark.parametrize("kind", ["django-alias-psycopg", "flask-session-pymysql"])
+def test_a_failed_hook_is_reported(participant, caplog):
+    def fail(*_):
+        raise KeyError
+
+    async def plan(participant, handle, open_block):
+        async with open_block() as call:
+            if call.first:
+                await participant.add(handle, 10)
+                if handle == "bank":  # a hook may write, as to a queue's table
+                    django.db.transaction.on_commit(lambda: DjangoAccount.objects.using(handle).filter(
+                        id=participant.account).update(balance=110), handle)
+                    django.db.transaction.on_commit(fail, handle)
+                else:
+                    sqlalchemy.event.listen(handle, "after_commit", fail)
+        return 200, {}
+
+    for strict, status in (True, 200), ("all", 500):
+        participant.guard = assent.Guard(key=None, strict=strict)
+        participant.begin()
+        with stacks.expect_report("logged", "a repeated call skips", caplog):
+            assert ([participant.call(plan) for _ in range(2)], participant.read_stored()) == ([500, status], 110)
+        assert "before or after" not in caplog.text
+
+
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "fastapi-session-psycopg"])
 def test_a_second_block_of_one_request_is_reported(participant, caplog):
     async def plan(participant, handle, open_block):

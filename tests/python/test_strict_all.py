@@ -3,6 +3,7 @@ import contextlib
 import functools
 import secrets
 import threading
+import time
 import types
 
 import django.db
@@ -131,6 +132,19 @@ def test_the_rules_of_a_joined_request(caller, service, settings, no_atomic_requ
             caller.http.post("/hook")
 
 
+@for_services("fastapi-psycopg", "django-wsgi")
+def test_a_success_after_the_only_write_has_failed(caller, service, settings, no_atomic_requests, caplog):
+    def decline(_):
+        with contextlib.suppress(sqlalchemy.exc.IntegrityError, django.db.IntegrityError):
+            run_local(service, f"insert into account values ('{caller.account}', 0)")
+
+    service.then = decline
+    for settings.strict, is_declared, report in MODES:
+        settings.policy = "allow" if is_declared else "warn"
+        with expect_report(report, "has left no write", caplog), caller.client.transaction(wait=90):
+            caller.http.post("/hook")
+
+
 @for_services("django-wsgi")
 def test_a_hook_cannot_write(caller, service, settings, caplog):
     settings.strict, name = "all", secrets.token_hex(8)
@@ -173,6 +187,20 @@ def test_a_view_may_miss_the_write_of_a_caller_that_lists_only_tables(caller, se
             with expect_report(report, "a trigger, view or routine", caplog), caller.client.transaction(wait=90) as tx:
                 tx._tables.add_unseen(_unseen_writes.hash_table(resource, "entry"))
                 caller.http.get("/hook")
+
+
+@for_services("fastapi-psycopg")
+def test_a_new_view_is_noticed_without_a_restart(caller, service, monkeypatch):
+    name = service.server.name
+    service.server.run("create or replace view balances as select balance from account")
+    monkeypatch.setattr(_unseen_writes, "is_indirect", {name: False})
+    monkeypatch.setattr(_unseen_writes, "table_hashes", {name: set()})
+    for seconds, is_noticed in (3600, False), (-1, True):
+        monkeypatch.setitem(_unseen_writes.expiries, name, time.monotonic() + seconds)
+        with caller.client.transaction(wait=90):
+            caller.http.get("/hook")
+        assert _unseen_writes.is_indirect[name] == bool(_unseen_writes.table_hashes[name]) == is_noticed
+    service.server.run("drop view balances")
 
 
 def test_a_view_in_a_step_may_miss_the_write_of_its_caller(client, resources, monkeypatch, caplog):

@@ -5,7 +5,7 @@ import contextlib
 import dataclasses
 import functools
 import re
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 
 from ._blocking import is_blocking, make_blocking, make_blocking_context, shield
 from ._call import ID_BYTES_MAX, Call, Request, make_scoped_key, parse_call, verify_signature
@@ -14,13 +14,16 @@ from ._errors import Error, Refused
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
 from ._local import Local, is_connector, open_local
 from ._rows import FIRST_STATES, Rows
-from ._savepoints import Markers, NoWrite, check_losses, explain_no_write
+from ._savepoints import Markers, NoWrite, check_losses, explain_no_write, has_work
 from ._scope import (
     Block,
+    HandlerScope,
+    Scope,
     Strict,
     check_inner_block,
     check_strict,
     current,
+    enter_scope,
     get_transaction,
     log,
     warn_once,
@@ -62,6 +65,14 @@ SECOND_BLOCK = (
     "a request enters the guard a second time on one database.  That counts as a repetition, whose writes are "
     "discarded: do all its work in one block, or enter a block that only reads in assent.outside()"
 )
+NO_CHANGE = (
+    "a guarded action or try has changed no row, but counts as done, and a rollback will compensate it: to decline, "
+    "raise assent.Refused; if it needs no write, enter the block in assent.outside()"
+)
+FAILED_HOOK = (
+    "a hook of branch %r of %r has failed after the commit, and a repeated call skips that hook and the later ones: "
+    "write in the block itself, or send a message for an effect that must not be lost"
+)
 
 # The branches whose handler has denied its committed work, by table, key and branch, until their rows say so.
 contradicted: dict[tuple[str, str, str], None] = {}
@@ -71,7 +82,9 @@ ongoing: set[str] = set()
 
 @contextlib.asynccontextmanager
 async def run_transaction(
-    local: Local, on_commit: Callable[[], Awaitable[object]] | None = None
+    local: Local,
+    on_commit: Callable[[], Awaitable[object]] | None = None,
+    watch_hooks: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext,
 ) -> AsyncIterator[None]:
     """`on_commit` precedes the framework's hooks, which may fail."""
     is_committed = False
@@ -89,7 +102,8 @@ async def run_transaction(
         if on_commit is not None:
             await on_commit()
     finally:
-        await local.conclude(is_committed)
+        with watch_hooks():
+            await local.conclude(is_committed)
 
 
 async def enter_alone(connection: object, table: str, call: Call) -> str:
@@ -134,6 +148,7 @@ class GuardedBlock:
     keeps_empty_work = False  # a cancel whose try has not committed may write
     register: Callable[[], Awaitable[Call]] | None = None  # replaces the call, once the transaction has begun
     is_committed = False
+    is_delivered = False  # its call comes from outside, and is repeated after an exception
 
     def __init__(
         self,
@@ -156,6 +171,7 @@ class GuardedBlock:
         self._scope: Block | None = None  # of the first call
         self._may_have_escaped = False
         self._is_strict = False
+        self._is_idle = False  # it is an action or try without work
         self._has_written = False  # of a first call: known only if the operation is in `ongoing`
 
     @contextlib.asynccontextmanager
@@ -168,7 +184,7 @@ class GuardedBlock:
         async with self._stack:
             self._stack.push_async_callback(self._flag_escape)
             await self._stack.enter_async_context(
-                run_transaction(local, functools.partial(self._note_commit, on_commit))
+                run_transaction(local, functools.partial(self._note_commit, on_commit), self._watch_hooks)
             )
             local.database.watch_deadline()
             if self._call.op == "query":
@@ -226,11 +242,38 @@ class GuardedBlock:
             if verdict == "RUN":
                 if not may_have_written and (cause := explain_no_write(scope, local.owner)):
                     self.report_no_write(scope, cause)
+                    is_expected = scope.has_declared_work or has_work(scope) or bool(local.before_commit)
+                    self._is_idle = cause == "none" and self.is_delivered and bool(local.parent) and not is_expected
                 check_losses(scope)
             if self._before_commit is not None and verdict == "RUN":
                 await self._before_commit()
             if handler is not None and verdict == "RUN":
                 await self._await_response(handler)
+            else:
+                self._report_idleness()
+
+    def _report_idleness(self) -> None:
+        if self._is_idle:
+            warn_or_refuse(None if self.is_committed else self._scope, NO_CHANGE, is_due=True)
+
+    @contextlib.contextmanager
+    def _watch_hooks(self) -> Iterator[None]:
+        """They run only after a commit, so their writes are not those of the handler."""
+        outer = current.get()
+        try:
+            with enter_scope(Scope(outer)) if isinstance(outer, HandlerScope) else contextlib.nullcontext():
+                yield
+        except Exception:
+            if self.is_committed and self.is_delivered and self._scope is not None:
+                log.error(FAILED_HOOK, self._call.branch, self._call.xid)
+                if self._scope.refuses_all and not self._call.branch.startswith("consumer:"):
+                    self.stop_branch()
+            raise
+
+    def stop_branch(self) -> None:
+        """Its next call in this process makes it unfinished."""
+        if len(contradicted) < CONTRADICTED_MAX:
+            contradicted[self._table, make_scoped_key(self._call), self._call.branch] = None
 
     async def _check_early_end(self, error: Exception) -> None:
         """After a rollback that the library has not seen, such as one in SQL, later work may have been committed."""
@@ -289,6 +332,7 @@ class GuardedBlock:
             if self._is_strict and self._local.source is None:
                 warn_once(NOT_HELD)
             handler_returns = is_left_by_return()
+            handler.doubt_success(self._report_idleness)
             await self._stack.aclose()
             handler.expect_success(functools.partial(self._report_contradiction, handler, False, handler_returns))
 
@@ -301,7 +345,9 @@ class GuardedBlock:
             async with stack:
                 if result in ("FAILURE", "ERROR") or (result == "ONGOING" and not self._has_written):
                     raise UnsuccessfulResponse
-                if await self._local.resume() and not await finish_rows(self._local, self._rows):
+                if not await self._local.resume():
+                    handler.doubt_success(self._report_idleness)
+                elif not await finish_rows(self._local, self._rows):
                     raise Error("CONFLICT", ENDED)
         if result is None:
             handler.expect_success(functools.partial(self._report_contradiction, handler, True, False))
@@ -322,8 +368,8 @@ class GuardedBlock:
         )
         may_be_from_block = handler.has_returned and not has_continued
         is_suspect = handler.result == "FAILURE" or may_be_from_block
-        if is_suspect and (has_returned or has_continued or self._is_strict) and len(contradicted) < CONTRADICTED_MAX:
-            contradicted[self._table, make_scoped_key(self._call), self._call.branch] = None
+        if is_suspect and (has_returned or has_continued or self._is_strict):
+            self.stop_branch()
 
 
 def run_guarded(
@@ -422,11 +468,14 @@ class AsyncGuard(BaseGuard):
         call = parse_call(request)
         if call.op not in FIRST_STATES:
             raise Refused(f"the guard does not know the operation {call.op!r}", 400)
+        if isinstance(outer, HandlerScope) and outer.is_open:
+            outer.note_block(self._strict == "all")
         await record_contradiction(connection, self._table, call)
         request._open_blocks.append(call)
         try:
             local = await open_local(connection)
             block, source = GuardedBlock(local, self._table, call), local.source or type(local.database)
+            block.is_delivered = True
             uncommitted[source] = uncommitted.pop(None, self._is_strict)  # it replaces an earlier attempt
             async with block.run(note_commit, self._strict, handler) as verdict:
                 if verdict == "DUPLICATE":  # an earlier call has committed
@@ -435,7 +484,7 @@ class AsyncGuard(BaseGuard):
                     is_second = request._response.first_blocks.get((self._table, source), self) is handler
                     if is_second and (outer is None or not outer.is_deliberate):
                         if (scope := current.get()) and scope.refuses_all:  # or a repetition would succeed
-                            contradicted[self._table, make_scoped_key(call), call.branch] = None
+                            block.stop_branch()
                         warn_or_refuse(scope, SECOND_BLOCK, is_due=True)
                 if verdict not in REFUSALS:
                     opened = local.database.connection if is_connector(connection) else connection
@@ -457,6 +506,7 @@ class AsyncGuard(BaseGuard):
             raise TypeError("consume() takes a connection, not a function that opens one")
         call = parse_delivery(headers, consumer)
         block = GuardedBlock(await open_local(connection), self._table, call)
+        block.is_delivered = True
         async with block.run(None, self._strict, None) as verdict:
             if verdict in REFUSALS:
                 raise Error("CORRUPT", f"the guard row of the message {call.xid} is not that of a delivery")

@@ -23,7 +23,7 @@ from typing import Any, Literal, NamedTuple
 
 from ._blocking import is_blocking, run
 from ._errors import Refused
-from ._scope import Block, current, enter_scope, log
+from ._scope import Block, HandlerScope, Scope, View, current, enter_scope, install_framework_hooks, log
 
 Result = Literal["SUCCESS", "ONGOING", "FAILURE", "ERROR"]  # after the last, the coordinator repeats the call
 # Returns the status and the body of a handler's result.  The body is bytes, or a value that is sent as JSON.
@@ -144,6 +144,8 @@ class Handler:
         self._scope: Block | None = None  # of a dependency
         self._held: list[HeldBlock] = []
         self._reports: list[Callable[[], None]] = []
+        self._doubts: list[Callable[[], None]] = []
+        self.view: View | None = None
 
     def can_hold(self) -> bool:
         """A block must end where it has run: a connection may belong to its thread."""
@@ -164,6 +166,13 @@ class Handler:
         """Work has been committed.  Call `report` if the response denies that."""
         self._reports.append(report)
 
+    def doubt_success(self, report: Callable[[], None]) -> None:
+        """Call `report` if the response says that the work is done."""
+        if self.result is None:
+            self._doubts.append(report)
+        elif self.result == "SUCCESS" and self.status != 202:
+            report()
+
     async def commit_early(self, source: object) -> None:
         for block in [block for block in self._held if block.source == source]:
             self._held.remove(block)
@@ -178,10 +187,17 @@ class Handler:
     def _run_here(self, is_async: bool) -> Iterator[None]:
         self._caller, self._is_async = identify_caller(), is_async
         previous = current_handler.set(self)
-        scope = self._scope
-        is_unseen = scope is not None and scope.is_open and scope._outer is current.get()
+        scope, outer = self._scope, current.get()
         try:
-            with enter_scope(scope) if scope is not None and is_unseen else contextlib.nullcontext():
+            if scope is not None and scope.is_open and scope._outer is outer:
+                with enter_scope(scope):
+                    yield
+            elif outer is None or (type(outer) in (Scope, HandlerScope) and not outer.is_deliberate):
+                with contextlib.suppress(ImportError):  # a block reports an unsupported version
+                    install_framework_hooks()
+                with contextlib.closing(HandlerScope(outer, self.view)) as around, enter_scope(around):
+                    yield
+            else:
                 yield
         finally:
             self._caller = None
@@ -192,6 +208,8 @@ class Handler:
         self.result = result or "ERROR"
         for report in self._reports if result in ("FAILURE", "ERROR") else ():
             report()
+        while self._doubts:
+            self.doubt_success(self._doubts.pop())
         while self._held:
             block = self._held.pop(0)
             try:
@@ -241,11 +259,14 @@ current_handler: contextvars.ContextVar[Handler | None] = contextvars.ContextVar
 
 def wrap_view(view: Callable[..., Any], get_handler: Callable[[], Handler | None]) -> Callable[..., Any]:
     """Return a function of the same kind, which ends the guarded blocks of `view` according to its response."""
+    known = View()
 
     @functools.wraps(view)
     def call(*args: Any, **options: Any) -> Any:
-        handler = get_handler()
-        return view(*args, **options) if handler is None else handler.call(functools.partial(view, *args, **options))
+        if (handler := get_handler()) is None:
+            return view(*args, **options)
+        handler.view = known
+        return handler.call(functools.partial(view, *args, **options))
 
     @functools.wraps(view)
     async def call_async(*args: Any, **options: Any) -> Any:

@@ -30,6 +30,7 @@ from ._propagation import (
     Invitation,
     verify_invitation,
 )
+from ._savepoints import has_work
 from ._scope import Scope, Strict, current, log, warn_once
 from ._transaction import AsyncTransaction, BaseTransaction, Transaction, run_global
 from ._transport import quote
@@ -41,6 +42,14 @@ REFUSAL_CHARACTERS_MAX = 500
 FOUND = (
     "a joined request has written and then responds with 302, which may also lead to a login or an error page: respond "
     "with 303 after a success, and with an error status after a failure"
+)
+NO_WRITE = (
+    "the joined request {} has left no write after a caught error or a rollback, but reports success, so its caller "
+    "commits: respond with an error status"
+)
+REPEATED = (
+    "this request has been delivered before, so an HTTP client or proxy has probably retried it, as after a 503 or a "
+    "timeout: turn that off, and repeat the caller's transaction instead"
 )
 
 
@@ -128,6 +137,18 @@ class JoinedRequest:
             and any(one.kind in ("write", "step", "request") and not one.is_undone for one in scope.effects[-1])
         )
 
+    def _has_only_failed(self) -> bool:
+        assert self.tx is not None
+        scope = self.tx._scope
+        return (
+            self._request.method not in SAFE_METHODS
+            and any(
+                one.kind == "failed statement" or (one.kind == "write" and one.is_undone) for one in scope.effects[-1]
+            )
+            and not (scope.failure or has_work(scope))
+            and not any(member.local.has_called_routine for member in self.tx._members)
+        )
+
     async def finish(self, status: int, location: str, route: str) -> None:
         """Vote for a successful response, and roll back for any other.  Raises Refused if the vote fails."""
         assert self.tx is not None
@@ -148,6 +169,8 @@ class JoinedRequest:
                 self.tx._fail(message)
             else:  # it may stand for work that was done before
                 warn_once(f"{message}, and the request may still commit: the strict setting makes this an error")
+        elif self._has_only_failed():
+            self.tx._tables.report(NO_WRITE.format(f"{self._request.method} {route}"), may_refuse=False)
         try:
             await self._stack.aclose()
         except Exception as error:
@@ -173,7 +196,7 @@ class JoinedRequest:
 
     def _check_repetition(self) -> None:
         if isinstance(self.tx, DeferredTransaction) and self.tx.is_repeated:
-            raise self._refuse("cannot join the transaction", Refused("this request has been delivered before"), 409)
+            raise self._refuse("cannot join the transaction", Refused(REPEATED), 409)
 
     async def _check_cluster(self, invitation: Invitation) -> None:
         """Callers and clusters before 0.4 have no identity."""
@@ -201,6 +224,8 @@ class JoinedRequest:
             cause = error.args[0]
         elif isinstance(error, Error) and error.code == "TXN_NOT_FOUND":
             cause = f"{error}; both services must use the same cluster and namespace"
+        elif isinstance(error, Error) and error.code == "EXISTS":
+            cause = f"{error}; {REPEATED}"
         elif isinstance(error, Error):
             cause, status = str(error), 503 if error.code == "UNREACHABLE" else status
         else:  # its text may contain business data

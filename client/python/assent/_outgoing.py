@@ -24,7 +24,17 @@ from ._propagation import (
     read_keys,
 )
 from ._savepoints import record_call
-from ._scope import SERVICES, Block, Spawned, background, current, find_watching_scope, get_transaction, warn_or_refuse
+from ._scope import (
+    SERVICES,
+    Block,
+    Spawned,
+    background,
+    current,
+    find_watching_scope,
+    get_transaction,
+    warn_once,
+    warn_or_refuse,
+)
 from ._transaction import BaseTransaction
 from ._unseen_writes import TABLES_HEADER
 
@@ -123,6 +133,15 @@ class ServiceCall:
         if is_success or vote == f"{self.xid}=heuristic":
             return self._tx._record_escape(f"the work of another service may have been committed: {failure}")
         return None
+
+
+def check_unjoined(headers: Headers) -> None:
+    """These are of the response to a request without a transaction.  Its sender may ignore the status."""
+    if headers.get(REFUSAL_HEADER, "").startswith("this path requires a transaction"):  # also in Java
+        warn_once(
+            "a service has refused a request with 400, because it was sent outside a transaction, as from a hook or "
+            "assent.outside(), to a path that requires one: send it in the block"
+        )
 
 
 def list_open_calls() -> list[ServiceCall]:

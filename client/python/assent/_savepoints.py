@@ -129,6 +129,13 @@ def explain_no_write(block: Block, connection: object) -> NoWrite | None:
     return "failed" if any(effect.kind == "failed statement" for effect in effects) else "none"
 
 
+def has_work(block: Block) -> bool:
+    """On any connection, or in a step or another service."""
+    return bool(block.outside_write) or any(
+        effect.kind not in ("statement", "failed statement") and not effect.is_undone for effect in block.effects[-1]
+    )
+
+
 def check_losses(block: Block) -> None:
     """Call it before the commit, and after `Markers.check()`."""
     for effect in block.effects[-1]:

@@ -6,6 +6,7 @@
     a joined request                       is refused
     a thread that a block has started      is refused with strict=True; otherwise it commits, and is flagged
     the code around a joined request       commits, and causes a warning
+    a handler, around its guarded block    commits, and causes a warning
     outside(), an ordinary request         is not watched
 
 Tasks inherit the scope.  They and the threads stay watched after the block if its work is or may yet be undone.
@@ -14,6 +15,7 @@ Tasks inherit the scope.  They and the threads stay watched after the block if i
 import collections
 import contextlib
 import contextvars
+import dataclasses
 import functools
 import importlib
 import logging
@@ -129,7 +131,7 @@ class Scope:
         self.savepoints: dict[object, list[tuple[str, Span]]] = outer.savepoints if outer and outer.effects else {}
         self.tables: Tables | None = outer.tables if outer else None
         self.block: Block | None = outer.block if outer else None  # the innermost, also in `outside()`
-        self.refuses_all: bool = outer is not None and outer.refuses_all
+        self.refuses_all: bool = outer is not None and outer.refuses_all and not isinstance(outer, HandlerScope)
         self.failure = ""  # why the block cannot commit
         self.explanation = ""  # of an error that the application has got
         self._callbacks: dict[object, tuple[int, Callable[[], None]]] = {}
@@ -199,6 +201,7 @@ class Block(Scope):
         self.abandoned: list[object] = []
         self.has_failed = False
         self.has_routed_write = False
+        self.has_declared_work = self._outer is not None and self._outer.is_deliberate  # `outside()` is in or around it
         self.outside_reads: set[str] = set()  # the words of its queries in `outside()`
         self.has_strict_setting = bool(is_strict) or (
             is_joined and self._outer is not None and self._outer.has_strict_setting
@@ -393,6 +396,53 @@ class Surroundings(Scope):
         warn_once(self._message.format(name))
 
 
+@dataclasses.dataclass
+class View:
+    """What the earlier calls of a handler have revealed."""
+
+    refuses_all: bool = False  # the setting of its guard
+
+
+class HandlerScope(Scope):
+    """Of a participant's handler before and after its guarded block.
+
+    Only strict="all" asks the server, which costs statements.  Otherwise the drivers' row counts reveal a write.
+    """
+
+    MESSAGE = (
+        "a handler writes to {} before or after its guarded block, so that write survives a refusal, and repeated and "
+        f"empty calls make it too: write in the block, {REMEDY}"
+    )
+
+    def __init__(self, outer: Scope | None, view: View | None) -> None:
+        super().__init__(outer)
+        self.is_strict = self.refuses_all = view is not None and view.refuses_all
+        self._view = view
+        self._has_block = False  # a handler without one may be idempotent in another way
+        self._early_write = ""
+
+    def note_block(self, refuses_all: bool) -> None:
+        """An earlier write has committed.  Refusing the call helps only if its repetition cannot write again."""
+        self.is_strict = self.refuses_all = refuses_all
+        self._has_block = True
+        if self._view is not None:
+            self._view.refuses_all = refuses_all
+        if self._early_write:
+            warn_or_refuse(self if self._view else None, self.MESSAGE.format(self._early_write))
+
+    def is_watching(self) -> bool:
+        return self.is_open and self.refuses_all
+
+    def check_write(self, name: str) -> None:
+        warn_or_refuse(self, self.MESSAGE.format(name))
+
+    def record_write(self, name: str) -> None:
+        if self._has_block:
+            warn_once(self.MESSAGE.format(name))
+        else:
+            self._early_write = name
+
+
 class Background(Scope):
     """Of other threads without a request.  One may work for a joined request or a step, as through a queue."""
 
@@ -440,13 +490,17 @@ def find_watching_scope(source: object, name: Callable[[], str]) -> Scope | None
         scope = background
     if not (background.is_watching_source(source, name) if scope is background else scope.is_watching()):
         return None
+    return scope if scope.is_joined or not is_incidental() else None
+
+
+def is_incidental() -> bool:
     modules = (frame.f_globals.get("__name__") for frame, _ in traceback.walk_stack(sys._getframe()))
-    return scope if scope.is_joined or INCIDENTAL_MODULES.isdisjoint(modules) else None
+    return not INCIDENTAL_MODULES.isdisjoint(modules)
 
 
 def check_inner_block(name: str) -> Callable[[], None]:
     """A block that commits by itself is a write outside the enclosing one.  Call the result after its commit."""
-    if (scope := current.get()) is None or not scope.is_watching():
+    if (scope := current.get()) is None or isinstance(scope, HandlerScope) or not scope.is_watching():
         return lambda: None
     scope.check_write(name)
     return functools.partial(scope.record_write, name)
@@ -504,5 +558,7 @@ def outside(*, independent: bool = False) -> Iterator[None]:
     scope = Scope(current.get())
     scope.is_deliberate, scope.tables = True, None if independent else scope.tables
     scope.is_independent, scope.refuses_all = independent, False
+    if scope.block is not None:
+        scope.block.has_declared_work = True
     with enter_scope(scope):
         yield

@@ -8,6 +8,7 @@ whole database counts as one table.
 import collections
 import contextlib
 import re
+import time
 import zlib
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Literal, get_args
@@ -52,6 +53,7 @@ PREPARED_WRITES = """
         and database = (select oid from pg_catalog.pg_database where datname = current_database()) limit 1
 """
 READS_MAX = 100
+CATALOG_SECONDS = 60
 # Their listeners choose no tenant.
 LIBRARIES = "assent", "sqlalchemy", "django", "opentelemetry", "ddtrace", "sentry_sdk"
 UNSEEN = (
@@ -98,6 +100,7 @@ DECLARATION = '.  If that is harmless, set unseen_writes or ASSENT_UNSEEN_WRITES
 is_indirect: dict[str, bool] = {}
 # By resource: the checksums of its tables, since a caller may not say in which databases it has written.
 table_hashes: dict[str, set[str]] = {}
+expiries: dict[str, float] = {}  # by resource, of both
 outside_tables: set[str] = set()  # those into which blocks have inserted in `outside()`
 # With their resources, the tables whose rows joined requests have read without a lock and then overwritten.
 overwritten_tables: set[tuple[str, str]] = set()
@@ -179,12 +182,14 @@ class Tables:
 
     async def inspect(self, local: "Local", resource: str, may_write: bool) -> None:
         """Call it before the handler of a request."""
-        database = local.database
-        if resource not in table_hashes:
+        database, now = local.database, time.monotonic()
+        if is_stale := now > expiries.setdefault(resource, now + CATALOG_SECONDS):
+            expiries[resource] = now + CATALOG_SECONDS
+        if is_stale or resource not in table_hashes:
             rows = await database.fetch(TABLES.format("<> ?" if database.HAS_SETTINGS else "in (database(), ?)"), "")
             for name in resource, local.name_database():
                 table_hashes[name] = {hash_table(name, row[0]) for row in rows}
-        if resource not in is_indirect:
+        if is_stale or resource not in is_indirect:
             sql = INDIRECT_OBJECTS.format("current_schema()" if database.HAS_SETTINGS else "database()")
             is_indirect[resource] = await database.execute(sql, "assent") is not None
         if is_indirect[resource] and may_write:

@@ -6,7 +6,7 @@ from typing import Any, TypeVar
 import httpx
 
 from ._blocking import run
-from ._outgoing import Message, ServiceCall, Services
+from ._outgoing import Message, ServiceCall, Services, check_unjoined
 from ._propagation import Key
 
 __all__ = ["intercept"]
@@ -35,7 +35,8 @@ def intercept(client: C, services: Sequence[str] | str | None = None, *, key: Ke
     def wrap(forward: Any, begin: Callable[[Message], Coroutine[Any, Any, ServiceCall | None]]) -> Any:
         def send(request: httpx.Request, **options: Any) -> Any:
             if (call := run(begin(_describe(request)))) is None:
-                return forward(request, **options)
+                check_unjoined((response := forward(request, **options)).headers)
+                return response
             with call:
                 response = forward(request, **options)
                 error = run(call.check(response.status_code, response.headers))
@@ -46,7 +47,8 @@ def intercept(client: C, services: Sequence[str] | str | None = None, *, key: Ke
 
         async def send_async(request: httpx.Request, **options: Any) -> Any:
             if (call := await begin(_describe(request))) is None:
-                return await forward(request, **options)
+                check_unjoined((response := await forward(request, **options)).headers)
+                return response
             with call:
                 response = await forward(request, **options)
                 error = await call.check(response.status_code, response.headers)

@@ -8,7 +8,7 @@ import httpx
 import requests
 
 from ._blocking import run
-from ._outgoing import Message, ServiceCall, Services
+from ._outgoing import Message, ServiceCall, Services, check_unjoined
 from ._propagation import Key
 
 __all__ = ["intercept"]
@@ -55,7 +55,8 @@ def intercept(session: S, services: Sequence[str] | str, *, key: Key | None = No
 
     def send(request: Any, **options: Any) -> requests.Response:
         if (call := run(listed.begin_call(_describe(request)))) is None:
-            return forward(request, **options)
+            check_unjoined((response := forward(request, **options)).headers)
+            return response
         # This hook comes first, because the others and the redirects may send further requests.
         hooks = [hook for hook in request.hooks["response"] if getattr(hook, "func", None) is not _check]
         request.hooks = {**request.hooks, "response": [functools.partial(_check, listed, call), *hooks]}
