@@ -321,7 +321,10 @@ def inside(sources: str, build: str) -> int:
     for command in ("mount -t tmpfs none /run", "mount -t tmpfs none /mnt", "cp -a /etc /mnt/etc", "mount --bind /mnt/etc /etc",
                     "mount -t tmpfs none /var/lib", "mkdir -p /var/lib/assent /etc/assent /etc/assent-replaced"):
         sh(*command.split())
-    world = World(sources, build)
+    # The pods' user may not enter the folders above the build, such as /root.
+    os.mkdir("/mnt/build")
+    sh("mount", "--bind", build, "/mnt/build")
+    world = World(sources, "/mnt/build")
     try:
         (play_mutual if MUTUAL else play)(world)
     except BaseException:
