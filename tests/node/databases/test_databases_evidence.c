@@ -9,6 +9,7 @@
 #include "common/codec/bytes.h"
 #include "databases_world.h"
 #include "free_port.h"
+#include "patience.h"
 #include "skip.h"
 #include "world_at.h"
 
@@ -69,7 +70,8 @@ static void prepare_and_close_slowly(const struct branch *b, int variables)
     size_t size = 0;
     FILE *out = open_memstream(&sql, &size);
     assert_non_null(out);
-    fputs("set @v = 0", out);
+    world_exec("drop table if exists closing; create table closing (id bigint)");
+    fputs("insert into closing values (connection_id()); set @v = 0", out);
     for (int i = 0; i < variables; i++)
         fprintf(out, "%s @v%d = 'some text of this session'", i % 500 == 0 ? "; set" : ",", i);
     const char *name = world_name(b);
@@ -81,6 +83,10 @@ static void prepare_and_close_slowly(const struct branch *b, int variables)
     free(sql);
     if (world_wait(&got)->outcome != SM_OUTCOME_SUCCESS)
         fail_msg("%s", got.error);
+    /* Another thread closes the connection.  A session that is still idle is not one that is closing. */
+    step_until((void)0,
+               world_number("select count(*) from information_schema.processlist join closing using (id) "
+                            "where command not in ('Killed', 'Quit')") == 0);
 }
 
 static void a_commit_waits_for_a_closing_session(void **state)
