@@ -3,6 +3,7 @@
 What it cannot measure it refuses.
 
     peers.py SOURCES BUILD"""
+import glob
 import json
 import os
 import socket
@@ -34,11 +35,12 @@ def groups(pid):
 def databases(build):
     """Each of two databases gets a part of a processor, where control groups can be made."""
     refused(build, "--share takes a number from 0.05 to 1", "--share", "2")
-    path = f"{build}/tests/bench/assent-bench"
-    with open(path, "rb") as program:  # whoever may make no groups may perhaps not see its folder either
-        done = subprocess.run([path, "databases", "--share", "0.5"], executable=f"/proc/self/fd/{program.fileno()}",
-                              pass_fds=[program.fileno()], user="nobody" if os.geteuid() == 0 else None, cwd="/",
-                              stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True, timeout=PATIENCE_S, check=False)
+    # The user who may make no groups may also be unable to enter the folders above the build, such as /root.
+    libraries = {os.path.dirname(path) for path in glob.glob("client/**/*.so", root_dir=build, recursive=True)}
+    done = subprocess.run(["tests/bench/assent-bench", "databases", "--share", "0.5"], cwd=build,
+                          env={**os.environ, "LD_LIBRARY_PATH": ":".join(libraries)},
+                          user="nobody" if os.geteuid() == 0 else None,
+                          stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True, timeout=PATIENCE_S, check=False)
     assert "no figures of databases" in done.stderr or (
         done.returncode == 1 and "--share needs control groups, and none can be made in" in done.stderr), done
 
