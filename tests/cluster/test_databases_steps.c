@@ -7,6 +7,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -40,9 +41,12 @@ static void arm(struct cluster_node *node, const char *mode, const struct step *
 
 static void make_leader(const struct cluster_node *node)
 {
-    for (int i = 0; cluster_leader(&m.cluster) != node; i++) {
+    const time_t deadline =
+        time(NULL) + PATIENCE_MS / 1000; /* a failed transfer takes longer than the pause */
+    while (cluster_leader(&m.cluster) != node) {
         struct http_answer answer;
-        assert_true(i < PATIENCE_MS / 100);
+        if (time(NULL) > deadline)
+            fail_msg("node %u does not become the leader; see %s", node->id, node->log);
         json_t *body = json_pack("{s:i}", "id", (int)node->id);
         cluster_ask(cluster_leader(&m.cluster), "POST", "/cluster/transfer", NULL, body, PATIENCE_MS,
                     &answer);
