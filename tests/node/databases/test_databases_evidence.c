@@ -89,17 +89,34 @@ static void prepare_and_close_slowly(const struct branch *b, int variables)
                             "where command not in ('Killed', 'Quit')") == 0);
 }
 
+/* `got`: the server has acknowledged the commit of a guarded branch without doing it. */
+static void recover_lost_commit(const struct branch *b, const struct got *got)
+{
+    assert_non_null(strstr(got->error, "until the database server is restarted"));
+    assert_string_equal(world_call(SM_OP_CONFIRM, b)->error, got->error);
+    world_crash();
+    world_restart(NULL);
+    expect_success(world_call(SM_OP_CONFIRM, b), DATABASES_AS_DECIDED);
+    assert_int_equal(count_rows(b), 1);
+}
+
+/* Without the wait nearly every commit is lost.  With it, one is lost only if the server's thread stalls after
+ * it has left the process list, and the guard row must then reveal that. */
 static void a_commit_waits_for_a_closing_session(void **state)
 {
     (void)state;
     only_for(!world_postgresql && !world_mysql, "MariaDB");
-    for (int i = 0; i < 3; i++) {
+    for (int i = 0, in_a_row = 0; in_a_row < 3; i++) {
         char xid[32];
+        assert_true(i < 15);
         snprintf(xid, sizeof xid, "closing-%d", i);
-        const struct branch b = {.xid = xid, .branch = "debit"};
+        const struct branch b = {.xid = xid, .branch = "debit", .payload = GUARDED};
         prepare_and_close_slowly(&b, 100000);
-        assert_int_equal(world_finish(SM_OP_CONFIRM, &b)->outcome, SM_OUTCOME_SUCCESS);
-        assert_int_equal(count_rows(&b), 1);
+        const struct got got = *world_finish(SM_OP_CONFIRM, &b);
+        in_a_row = got.outcome == SM_OUTCOME_SUCCESS ? in_a_row + 1 : 0;
+        assert_int_equal(count_rows(&b), in_a_row > 0);
+        if (in_a_row == 0)
+            recover_lost_commit(&b, &got);
     }
 }
 
@@ -169,12 +186,7 @@ static void a_lost_commit_is_repeated_until_the_server_shows_the_branch_again(vo
         use_account("root");
         assert_int_equal(count_rows(&b), got.outcome == SM_OUTCOME_SUCCESS);
     }
-    assert_non_null(strstr(got.error, "until the database server is restarted"));
-    assert_string_equal(world_call(SM_OP_CONFIRM, &b)->error, got.error);
-    world_crash();
-    world_restart(NULL);
-    expect_success(world_call(SM_OP_CONFIRM, &b), DATABASES_AS_DECIDED);
-    assert_int_equal(count_rows(&b), 1);
+    recover_lost_commit(&b, &got);
 }
 
 /* ---- what verification accepts ---- */
