@@ -8,19 +8,32 @@ import static assent.steps.Service.openAccount;
 import static assent.steps.Service.readBalance;
 import static assent.steps.StepsTest.assertRefused;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.DynamicTest.dynamicTest;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_NOT_SUPPORTED;
+import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRED;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
 
 import assent.client.AssentException;
+import assent.client.Guard;
 import assent.jta.DoubtfulWork;
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
+import java.sql.Connection;
+import java.sql.SQLException;
 import java.util.EnumSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.FutureTask;
+import java.util.function.Function;
+import java.util.logging.Level;
+import java.util.logging.Logger;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterAll;
@@ -28,9 +41,16 @@ import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
+import org.junit.jupiter.api.function.Executable;
+import org.junit.jupiter.api.function.ThrowingConsumer;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.dao.OptimisticLockingFailureException;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.UnexpectedRollbackException;
+import org.springframework.transaction.support.TransactionTemplate;
 
 /** Each kind of doubtful work warns with {@code assent.strict=true}, leaves no row with {@code all}, and can be declared. */
 class StrictTest {
@@ -82,6 +102,31 @@ class StrictTest {
                     s.call(s, () -> execute(s, a, "a write"));
                 }
             }),
+            new Situation("readOnly with SQL", DoubtfulWork.READ_ONLY, "readOnly", 1,
+                    (s, a) -> changeReadOnly(s, a, 5, PROPAGATION_REQUIRES_NEW, () -> execute(s, a, "b write"))),
+            new Situation("readOnly with a request", DoubtfulWork.READ_ONLY, "readOnly", 1, (s, a) ->
+                    changeReadOnly(s, a, 5, PROPAGATION_REQUIRES_NEW, () -> s.call(s, () -> execute(s, a, "b write")))),
+            new Situation("readOnly with a step", DoubtfulWork.READ_ONLY, "readOnly", 0, (s, a) -> changeReadOnly(s, a, 5,
+                    PROPAGATION_REQUIRES_NEW, () -> s.stock.take(openAccount(POSTGRESQL), 1, Way.JDBC))),
+            new Situation("readOnly with a writing method", DoubtfulWork.READ_ONLY, "readOnly", 0,
+                    (s, a) -> changeReadOnly(s, a, 0, PROPAGATION_REQUIRES_NEW, () -> s.stock.add(a, 1, Way.JPA))),
+            new Situation("a request's readOnly with SQL", DoubtfulWork.READ_ONLY, "readOnly", 1, (s, a) ->
+                    s.call(s, () -> changeReadOnly(s, a, 5, PROPAGATION_REQUIRED, () -> execute(s, a, "b write")))),
+            new Situation("a request's readOnly with a writing method", DoubtfulWork.READ_ONLY, "readOnly", 0, (s, a) ->
+                    s.call(s, () -> changeReadOnly(s, a, 0, PROPAGATION_REQUIRED, () -> s.stock.add(a, 1, Way.JPA)))),
+            new Situation("readOnly that loses nothing", null, null, 1,
+                    (s, a) -> changeReadOnly(s, a, 0, PROPAGATION_REQUIRES_NEW, () -> execute(s, a, "b write"))),
+            new Situation("readOnly that writes nothing", null, null, 0,
+                    (s, a) -> changeReadOnly(s, a, 5, PROPAGATION_REQUIRES_NEW, () -> execute(s, a, "b read"))),
+            new Situation("commit()", DoubtfulWork.REFUSED_COMMITS, "tried to commit", 1,
+                    (s, a) -> tryCommit(s, a, Connection::commit)),
+            new Situation("COMMIT", DoubtfulWork.REFUSED_COMMITS, "tried to commit", 1,
+                    (s, a) -> tryCommit(s, a, connection -> connection.createStatement().execute("commit"))),
+            new Situation("REQUIRES_NEW in a step", DoubtfulWork.SEPARATE_WRITES, "a step or its callback", 1,
+                    (s, a) -> s.stock.runScripted(openAccount(POSTGRESQL), Shop.store(() -> new UnseenWriteChecks(s, s)
+                            .runApart(PROPAGATION_REQUIRES_NEW, () -> execute(s, a, "b write"))), 0)),
+            new Situation("NOT_SUPPORTED in a guard", DoubtfulWork.SEPARATE_WRITES, "an effect of the guard", 1,
+                    (s, a) -> new UnseenWriteChecks(s, s).runApart(PROPAGATION_NOT_SUPPORTED, () -> writeInGuard(s, a))),
             describe("a lock; b lock; a read; b read; a write; b write", "each of .?bank-a, bank-b"),
             describe("a lock; b read; b write; a read; a write", "each of .?bank-a, bank-b"),
             describe("a write; b search; a search", "each of .?bank-a, bank-b"),
@@ -111,6 +156,35 @@ class StrictTest {
                 assertEquals("CONFLICT", e.code());
             }
         }));
+    }
+
+    private static EntityManager findEntities(Service service) {
+        return SharedEntityManagerCreator.createSharedEntityManager(service.context.getBean(EntityManagerFactory.class));
+    }
+
+    private static void changeReadOnly(Service service, int account, long change, int propagation, Code work) {
+        TransactionTemplate template = new TransactionTemplate(service.context.getBean(PlatformTransactionManager.class));
+        template.setPropagationBehavior(propagation);
+        template.setReadOnly(true);
+        template.executeWithoutResult(status -> {
+            findEntities(service).find(Shop.Account.class, account).balance += change;
+            Shop.run(work);
+        });
+    }
+
+    private static void tryCommit(Service service, int account, ThrowingConsumer<Connection> commit) throws SQLException {
+        execute(service, account, "a write");
+        try (Connection connection = service.context.getBean("bank-b", DataSource.class).getConnection()) {
+            assertThrows(Exception.class, () -> commit.accept(connection));
+        }
+    }
+
+    private static void writeInGuard(Service service, int account) throws Exception {
+        Guard guard = Guard.unsigned(service.jdbc().getDataSource());
+        guard.createTable();
+        guard.consumeMessage("strict", Map.of("Assent-Message-Id", UUID.randomUUID().toString())::get, (connection, call) ->
+                new UnseenWriteChecks(service, service).runApart(PROPAGATION_NOT_SUPPORTED,
+                        () -> execute(service, account, "b write")));
     }
 
     private static Service start(String strict) {
@@ -188,6 +262,45 @@ class StrictTest {
         int listen = Shop.store(() -> refusing.context.publishEvent(new Shop.Receipt(1, "")));
         assertRefused("listener", () -> refusing.run(true, () -> refusing.stock.runScripted(account, listen, 0)));
         assertEquals(0, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void aCompensationThatWritesNothingIsReported() {
+        int account = openAccount(POSTGRESQL);
+        int credit = Shop.store(() -> warning.stock.add(account, 1, Way.JDBC));
+        int read = Shop.store(() -> warning.stock.load(account));
+        List<String> found = StepsTest.collectWarnings("assent.spring", "This may be", () ->
+                Service.awaitEnd(warning.run(false, () -> warning.stock.delegate(credit, read))));
+        assertTrue(found.toString().contains("compensation has changed no row"), found::toString);
+    }
+
+    @Test
+    void hibernateCompletesAJoinedRequest() {
+        int account = openAccount(POSTGRESQL);
+        Logger log = Logger.getLogger("Transaction"); // Geronimo's
+        Level level = log.getLevel();
+        List<String> warnings = new CopyOnWriteArrayList<>();
+        log.setLevel(Level.WARNING);
+        log.setFilter(entry -> !warnings.add(entry.getMessage()));
+        try {
+            warning.run(true, () -> warning.call(warning, () -> warning.stock.add(account, 1, Way.JPA)));
+        } finally {
+            log.setFilter(null);
+            log.setLevel(level);
+        }
+        assertEquals(List.of(), warnings);
+    }
+
+    @Test
+    void aFailedFlushAtTheCommitHasSpringsException() {
+        Function<Service, Executable> conflict = service -> () -> service.run(true, () -> {
+            int account = openAccount(POSTGRESQL);
+            service.stock.add(account, 1, Way.JPA);
+            Service.connect(POSTGRESQL).update("delete from account where id = ?", account);
+        });
+        assertTrue(assertThrows(UnexpectedRollbackException.class, conflict.apply(warning))
+                .contains(OptimisticLockingFailureException.class));
+        assertThrows(OptimisticLockingFailureException.class, conflict.apply(refusing));
     }
 
     @Test

@@ -215,6 +215,11 @@ public final class AssentJta
         return requireTransaction().listTableWatches().stream().anyMatch(TableWatch::hasChangedRows);
     }
 
+    /** Not part of the API. Like {@link #hasChangedRows}, but a step, or a request that may change data, also counts. */
+    public boolean hasEffects() {
+        return requireTransaction().hasCalledOthers || hasChangedRows();
+    }
+
     /** Not part of the API. An outermost transactional method of the thread's joined request begins or ends. */
     public void noteMethodBoundary(boolean isInMethod) {
         requireTransaction().boundaries++;
@@ -358,14 +363,16 @@ public final class AssentJta
 
     @Override
     public Transaction suspend() throws SystemException {
-        Transaction transaction = currentTransaction();
+        GlobalTransaction transaction = currentTransaction();
         geronimo.suspend();
+        unseenWrites.noteSuspension(transaction);
         return transaction;
     }
 
     @Override
     public void resume(Transaction transaction) throws InvalidTransactionException, SystemException {
         geronimo.resume(transaction instanceof GlobalTransaction ours ? ours.delegate : transaction);
+        unseenWrites.noteResumption(transaction);
     }
 
     @Override

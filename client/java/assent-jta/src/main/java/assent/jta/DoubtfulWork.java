@@ -6,14 +6,18 @@ import java.util.Locale;
 public enum DoubtfulWork {
     /** A joined request writes, and has several local transactions. */
     LOCAL_TRANSACTIONS,
-    /** A joined request writes outside its transaction, as with {@code REQUIRES_NEW}. */
+    /** A joined request, a step, a callback or an effect of the guard writes outside its transaction. */
     SEPARATE_WRITES,
     /** A joined request writes in a service that has Spring's caches. */
     CACHES,
     /** A lock in one database may end before the work that it protects is visible in another. */
     LOCKS,
     /** A {@code synchronized} block ends before the work within it commits. */
-    SYNCHRONIZED_BLOCKS;
+    SYNCHRONIZED_BLOCKS,
+    /** A read-only transaction drops the changes of its entities, although it writes or is asked to. */
+    READ_ONLY,
+    /** A transaction commits although a commit on one of its connections was refused. */
+    REFUSED_COMMITS;
 
     /** Its spelling in {@code assent.intended}. */
     String formatName() {

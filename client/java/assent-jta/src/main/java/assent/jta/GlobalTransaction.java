@@ -26,6 +26,7 @@ import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 import javax.transaction.xa.Xid;
 import org.apache.geronimo.transaction.manager.NamedXAResource;
+import org.apache.geronimo.transaction.manager.SetRollbackOnlyException;
 import org.apache.geronimo.transaction.manager.TransactionImpl;
 
 /**
@@ -69,6 +70,8 @@ final class GlobalTransaction implements Transaction {
     private Future<?> timer;
     private Integer isolation;
     private boolean timerStopped;
+    /** The first exception of a synchronization before the completion. */
+    private RuntimeException failedFlush;
     /** Set if a rollback has not undone everything. */
     private volatile XAException incompleteRollback;
     private volatile AssentException deadlock;
@@ -195,20 +198,27 @@ final class GlobalTransaction implements Transaction {
         return new Synchronization() {
             @Override
             public void beforeCompletion() {
-                synchronization.beforeCompletion();
+                try {
+                    synchronization.beforeCompletion();
+                } catch (RuntimeException e) {
+                    failedFlush = failedFlush == null ? e : failedFlush;
+                    throw e;
+                }
             }
 
             @Override
             public void afterCompletion(int status) {
-                synchronization.afterCompletion(getStatus());
+                synchronization.afterCompletion(voted ? Status.STATUS_UNKNOWN : getStatus());
             }
         };
     }
 
+    /** After a vote it is not {@code STATUS_UNKNOWN}, at which Hibernate would throw instead of cleaning up. */
     @Override
     public int getStatus() {
         int status = delegate.getStatus();
-        return voted || uncertain && status == Status.STATUS_ROLLEDBACK ? Status.STATUS_UNKNOWN : status;
+        return voted ? Status.STATUS_COMMITTING
+                : uncertain && status == Status.STATUS_ROLLEDBACK ? Status.STATUS_UNKNOWN : status;
     }
 
     @Override
@@ -218,8 +228,9 @@ final class GlobalTransaction implements Transaction {
         try {
             delegate.commit();
         } catch (RollbackException e) {
-            if (incompleteRollback == null) {
-                throw e;
+            if (incompleteRollback == null) { // Hibernate marks the transaction before it throws, which hides the cause
+                throw failedFlush != null && e.getCause() instanceof SetRollbackOnlyException
+                        ? (RollbackException) new RollbackException(e.getMessage()).initCause(failedFlush) : e;
             }
             throw (HeuristicMixedException) new HeuristicMixedException(incompleteRollback.getMessage()).initCause(e);
         } finally {

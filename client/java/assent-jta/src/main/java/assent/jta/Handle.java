@@ -53,7 +53,12 @@ final class Handle implements InvocationHandler {
         } else if (name.equals("abort")) { // Agroal would keep the branch, and its work would commit
             lease.fail(new SQLException("the application has aborted a connection of the transaction", "08003"));
         }
-        Object result = Jdbc.forward(target, method, args);
+        Object result;
+        try {
+            result = Jdbc.forward(target, method, args);
+        } catch (SQLException e) {
+            throw (name.equals("commit") || name.equals("setAutoCommit")) && !lease.isReleased() ? lease.refuseCommit(e) : e;
+        }
         Class<?> type = method.getReturnType();
         if (Statement.class.isAssignableFrom(type)) {
             result = routeCheck.protect((Framework.Tracked) self, result, type, Jdbc.findSql(null, args));

@@ -255,6 +255,14 @@ final class Pool {
                     + ", the transaction can only roll back", Session.INVALID_TRANSACTION_TERMINATION));
         }
 
+        /** A program may catch {@code refusal} and carry on, so only {@code assent.strict=all} dooms the transaction. */
+        SQLException refuseCommit(SQLException refusal) {
+            jta.reportDoubt(DoubtfulWork.REFUSED_COMMITS, "the application has tried to commit at " + resource.name() + " within "
+                    + "a JTA transaction. That was refused, but Spring commits the work so far if a checked exception ends the "
+                    + "method. Remove that commit");
+            return refusal;
+        }
+
         TableWatch tables() {
             return tables;
         }

@@ -411,6 +411,7 @@ final class Session implements InvocationHandler {
         }
         if (OwnSql.find() != OwnSql.GUARD) {
             jta.checkCaller();
+            jta.unseenWrites().checkEffect(jta.activeTransaction(), text);
         }
         Consumer<SQLException> failBranch = branch == null ? null : branch::fail;
         boolean autoCommit = branch == null && driver.getAutoCommit();
@@ -451,7 +452,7 @@ final class Session implements InvocationHandler {
         Matcher ending = ENDS_TRANSACTION.matcher(sql);
         if (branch != null && (isPostgresql() || isMysql()) && ending.lookingAt()) {
             throw ending.group(1) != null ? branch.refuseRollback()
-                    : new SQLException(ONLY_MANAGER, INVALID_TRANSACTION_TERMINATION);
+                    : branch.refuseCommit(new SQLException(ONLY_MANAGER, INVALID_TRANSACTION_TERMINATION));
         }
         boolean several = sql.indexOf(';') >= 0;
         if (several && branch != null && isPostgresql() && MAY_DISCARD.matcher(sql).find()) {

@@ -80,9 +80,11 @@ final class StepChecks {
                     + "then counts as done. Let the exception pass, or roll back to a savepoint");
         }
         if (step.doubt().expectsChange() && transaction.completion.branches().get(0).resource == resource
-                && (tables.countStatements() > 0 || transaction.hasCalledOthers || step.doubt().hasReturnedValue())
-                && !hasChangedRows()) {
-            step.doubt().warn("it has changed no row itself, but counts as done, so a rollback runs its compensation. Decline "
+                && (tables.countStatements() > 0 || transaction.hasCalledOthers || step.doubt().hasReturnedValue()
+                        || step.doubt().compensates()) && !hasChangedRows()) {
+            step.doubt().warn(step.doubt().compensates() ? "its compensation has changed no row although the step has, but "
+                    + "counts as done. Throw or return false to have it repeated"
+                    : "it has changed no row itself, but counts as done, so a rollback runs its compensation. Decline "
                     + "by throwing, let the compensation take the result, or declare alwaysCompensate for an effect elsewhere. "
                     + "The steps and listed services that it calls are undone without its compensation");
         }

@@ -40,6 +40,8 @@ final class UnseenWrites {
     private final ThreadLocal<GlobalTransaction> requests = new ThreadLocal<>();
     /** The outermost transaction of this thread whose requests have written. */
     private final ThreadLocal<GlobalTransaction> callers = new ThreadLocal<>();
+    /** The outermost transaction of a guard, step or callback that this thread has suspended. */
+    private final ThreadLocal<GlobalTransaction> effects = new ThreadLocal<>();
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
     private final List<BooleanSupplier> caches = new CopyOnWriteArrayList<>();
     private volatile UnseenWritePolicy policy = UnseenWritePolicy.WARN;
@@ -74,6 +76,37 @@ final class UnseenWrites {
     GlobalTransaction findSuspendedCaller(GlobalTransaction current) {
         GlobalTransaction caller = callers.get();
         return caller != null && caller != current && caller.isActive() ? caller : null;
+    }
+
+    /** {@code transaction} may be null. */
+    void noteSuspension(GlobalTransaction transaction) {
+        if (transaction != null && (transaction.isOfGuard || transaction.completion.step() != null)
+                && (effects.get() == null || !effects.get().isActive())) {
+            effects.set(transaction);
+        }
+    }
+
+    void noteResumption(Object transaction) {
+        if (effects.get() == transaction) {
+            effects.remove();
+        }
+    }
+
+    /** Call it before each statement. {@code transaction} may be null. A guard or step within another has rows of its own. */
+    void checkEffect(GlobalTransaction transaction, String sql) {
+        GlobalTransaction effect = effects.get();
+        if (effect == null || !effect.isActive() || OwnSql.find() != null || !Jdbc.startsWithWrite(sql)
+                || transaction != null && (transaction.isOfGuard || transaction.completion.step() != null)) {
+            return;
+        }
+        try {
+            warn(DoubtfulWork.SEPARATE_WRITES, (effect.isOfGuard ? "an effect of the guard" : "a step or its callback")
+                    + " writes outside its transaction, as with REQUIRES_NEW. That write stays after a failure, and a retry "
+                    + "repeats it. Write it in the same transaction");
+        } catch (AssentException e) { // the application may catch the exception
+            effect.markForRollback(e);
+            throw e;
+        }
     }
 
     void checkRequest(GlobalTransaction current, String service) {

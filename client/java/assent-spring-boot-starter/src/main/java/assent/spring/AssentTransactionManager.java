@@ -1,13 +1,16 @@
 package assent.spring;
 
 import assent.jta.AssentJta;
+import assent.jta.DoubtfulWork;
 import jakarta.transaction.NotSupportedException;
+import jakarta.transaction.RollbackException;
 import jakarta.transaction.SystemException;
 import java.util.Map;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.BeanFactoryAware;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.transaction.jta.JtaTransactionObject;
 import org.springframework.transaction.support.DefaultTransactionStatus;
@@ -18,6 +21,9 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * manager of open-in-view, and keeps the meaning of {@code readOnly} in a joined request.
  */
 public class AssentTransactionManager extends JtaTransactionManager implements BeanFactoryAware {
+    /** The resource of a read-only transaction in which a method without {@code readOnly} has taken part. */
+    private static final Object WRITING_METHOD = new Object();
+
     private final transient AssentJta jta;
     private final transient MonitorCheck monitors = new MonitorCheck(MonitorCheck.LIBRARY);
     private transient ListableBeanFactory beans;
@@ -85,6 +91,10 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         if (status.hasTransaction() && !status.isNewTransaction() && !definition.isReadOnly() && jta.isLibraryTransaction()) {
             monitors.check(jta, definition.getName());
         }
+        if (status.hasTransaction() && !status.isNewTransaction() && !definition.isReadOnly()
+                && TransactionSynchronizationManager.isCurrentTransactionReadOnly() && jta.isActive()) {
+            jta.putResource(WRITING_METHOD, true);
+        }
         if (isInJoinedRequest(status)) {
             JoinedMethods.find(jta, beans).enter(status, definition);
         } else if (BootClasses.HAS_JPA && status.hasTransaction() && status.isNewSynchronization()) {
@@ -96,6 +106,37 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     protected void prepareForCommit(DefaultTransactionStatus status) {
         if (isInJoinedRequest(status)) {
             JoinedMethods.find(jta, beans).leave(status);
+        } else if (BootClasses.HAS_HIBERNATE && status.isNewTransaction() && status.isReadOnly() && jta.isActive()
+                && !jta.getRollbackOnly() && (jta.hasEffects() || jta.getResource(WRITING_METHOD) != null)
+                && ChangedSessions.hasUnflushedChanges()) {
+            reportDroppedChanges(jta, TransactionSynchronizationManager.getCurrentTransactionName());
+        }
+    }
+
+    /** An entity may have been changed only for display. {@code method} may be null. */
+    static void reportDroppedChanges(AssentJta jta, String method) {
+        jta.reportDoubt(DoubtfulWork.READ_ONLY, (method == null ? "a transaction" : method) + " is readOnly, so the changes of "
+                + "its entities are dropped, while its SQL, steps and requests commit. Remove readOnly, or detach an entity "
+                + "before changing it for display");
+    }
+
+    /**
+     * Hibernate flushes within the commit, where Spring does not translate its exceptions. Programs may catch
+     * {@link UnexpectedRollbackException}, so the translation replaces that only with {@code assent.strict=all}.
+     */
+    @Override
+    protected void doCommit(DefaultTransactionStatus status) {
+        try {
+            super.doCommit(status);
+        } catch (UnexpectedRollbackException e) {
+            RuntimeException translated = BootClasses.HAS_HIBERNATE && e.getCause() instanceof RollbackException rollback
+                    ? ChangedSessions.translateFailure(rollback.getCause()) : null;
+            if (translated == null) {
+                throw e;
+            }
+            throw jta.framework().refusesAllDoubts() ? translated : new UnexpectedRollbackException(
+                    "JTA transaction rolled back, because its entities could not be written: " + translated.getMessage(),
+                    new RollbackException(e.getCause().getMessage()).initCause(translated));
         }
     }
 

@@ -1,5 +1,6 @@
 package assent.spring;
 
+import jakarta.persistence.PersistenceException;
 import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -10,12 +11,14 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.Stream;
+import org.hibernate.FlushMode;
 import org.hibernate.Hibernate;
 import org.hibernate.Session;
 import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.SessionImplementor;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
 import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.orm.jpa.vendor.HibernateJpaDialect;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -40,6 +43,19 @@ record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Object[]> 
             }
         });
         return holders.isEmpty() ? null : new ChangedSessions(holders, readStates(holders));
+    }
+
+    /** Whether a session of the thread has changes that a commit would not write. */
+    static boolean hasUnflushedChanges() {
+        return TransactionSynchronizationManager.getResourceMap().values().stream().anyMatch(each ->
+                each instanceof EntityManagerHolder holder && holder.getEntityManager().isOpen()
+                && holder.getEntityManager().getDelegate() instanceof Session session
+                && session.getHibernateFlushMode() == FlushMode.MANUAL && isChanged(holder));
+    }
+
+    /** Spring's exception for one of JPA or Hibernate, and otherwise null. */
+    static RuntimeException translateFailure(Throwable failure) {
+        return failure instanceof PersistenceException e ? new HibernateJpaDialect().translateExceptionIfPossible(e) : null;
     }
 
     private static Map<Object, Object[]> readStates(List<EntityManagerHolder> holders) {

@@ -24,12 +24,14 @@ final class JoinedMethods implements TransactionSynchronization {
     private final JoinedSessions sessions;
     /** The running methods that decide whether changes are written, with the innermost first. */
     private final Deque<Method> open = new ArrayDeque<>();
+    /** Whether a method without {@code readOnly} has run within the innermost of them. */
+    private boolean hasWritingMethod;
 
     /**
      * An {@code optional} method would have had no transaction, so that a method within it would have begun one. {@code earlier}
      * has the synchronizations that precede it.
      */
-    private record Method(TransactionStatus status, boolean readOnly, boolean optional,
+    private record Method(TransactionStatus status, String name, boolean readOnly, boolean optional,
             List<TransactionSynchronization> earlier) {
     }
 
@@ -50,7 +52,7 @@ final class JoinedMethods implements TransactionSynchronization {
     }
 
     void enter(TransactionStatus status, TransactionDefinition definition) {
-        Method method = new Method(status, definition.isReadOnly(),
+        Method method = new Method(status, definition.getName(), definition.isReadOnly(),
                 definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_SUPPORTS,
                 TransactionSynchronizationManager.getSynchronizations());
         leaveCompleted();
@@ -60,6 +62,8 @@ final class JoinedMethods implements TransactionSynchronization {
         if (decides) {
             switchSessions(outer, method);
             open.push(method);
+        } else {
+            hasWritingMethod |= outer != null && !method.readOnly;
         }
     }
 
@@ -85,8 +89,12 @@ final class JoinedMethods implements TransactionSynchronization {
             Mappers.renew();
         }
         if (from != null && usesSessions()) {
+            if (from.readOnly && (hasWritingMethod || jta.hasEffects()) && ChangedSessions.hasUnflushedChanges()) {
+                AssentTransactionManager.reportDroppedChanges(jta, from.name == null ? "a joined request's method" : from.name);
+            }
             sessions.leaveMethod(from.readOnly);
         }
+        hasWritingMethod = false;
         if (to != null && usesSessions()) {
             sessions.enterMethod(to.readOnly, from == null);
         }

@@ -8,8 +8,10 @@ public interface Doubt {
     /** For work that is usually correct. It throws only with {@code assent.strict=all}. */
     void warn(String reason);
 
-    /** Whether its compensation assumes that it has changed rows. */
+    /** Whether its compensation assumes that it has changed rows, or it compensates a step that has. */
     boolean expectsChange();
+
+    boolean compensates();
 
     /** Whether it has callbacks, and nothing passes a tenant on to them. */
     boolean losesSchema();

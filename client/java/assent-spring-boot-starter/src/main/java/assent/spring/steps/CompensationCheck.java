@@ -29,13 +29,20 @@ final class CompensationCheck {
         }
     }
 
+    /** Call it before a callback whose step has committed. Returns the token for {@link #checkCallback}. */
+    long prepareCallback(BoundStep step, Call call, Doubts.Call doubt) {
+        long token = !doubt.compensates() ? 0 : run(step, jdbc -> jdbc.queryForObject(
+                "select token from assent_branch where xid = ? and branch = ?", Long.class, call.xid(), call.branch()));
+        doubt.setExpectsChange(token > IS_KNOWN);
+        return token;
+    }
+
     /** Call it after the last statement of a callback whose step has committed. */
-    void checkCallback(BoundStep step, Call call, Changes changes, Doubts.Call doubt) {
+    void checkCallback(Call call, long token, Changes changes, Doubts.Call doubt) {
         if (changes.written() == 0 && changes.missedRows()) {
+            doubt.setExpectsChange(false); // one warning is enough
             doubt.warn("its " + call.op() + " has matched no row, but counts as done. Throw or return false to have it repeated");
-        } else if (call.op().equals("cancel") && changes.written() != 0 && changes.written() != Changes.ALL) {
-            long token = run(step, jdbc -> jdbc.queryForObject(
-                    "select token from assent_branch where xid = ? and branch = ?", Long.class, call.xid(), call.branch()));
+        } else if (changes.written() != 0 && changes.written() != Changes.ALL) {
             if (token == IS_KNOWN || token > IS_KNOWN && (changes.modified() & ~token) != 0) {
                 doubt.warn("its compensation changes a table that the step has not written. If the step has declined, it must "
                         + "throw. The steps and listed services that it calls are undone without its compensation");

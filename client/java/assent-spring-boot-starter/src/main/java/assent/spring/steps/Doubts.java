@@ -28,8 +28,8 @@ final class Doubts {
     final class Call implements Doubt {
         private final StepMethod step;
         private final boolean hasCallbacks;
-        private final boolean expectsChange;
         private final boolean compensates;
+        private boolean expectsChange;
         private boolean hasReturnedValue;
 
         private Call(StepMethod step, boolean hasCallbacks, boolean expectsChange, boolean compensates) {
@@ -37,6 +37,10 @@ final class Doubts {
             this.hasCallbacks = hasCallbacks;
             this.expectsChange = expectsChange;
             this.compensates = compensates;
+        }
+
+        void setExpectsChange(boolean expected) {
+            expectsChange = expected;
         }
 
         void noteResult(Object result) {
@@ -63,6 +67,11 @@ final class Doubts {
         }
 
         @Override
+        public boolean compensates() {
+            return compensates;
+        }
+
+        @Override
         public boolean losesSchema() {
             return hasCallbacks && settings.contexts().isEmpty();
         }
@@ -75,6 +84,7 @@ final class Doubts {
         @Override
         public void noteOutsideCall(String origin) {
             if (compensates) {
+                expectsChange = false; // one warning is enough
                 warn("its compensation sends a request to " + origin + ". The rollback has already undone any request of the "
                         + "step to that service, so this may undo it twice");
             }

@@ -71,6 +71,7 @@ final class StepCallbacks {
             if (!committed && !(verdict == Guard.Verdict.EMPTY && method.alwaysCompensates)) {
                 return verdict;
             }
+            long token = committed ? runner.compensations.prepareCallback(step, call, doubt) : 0;
             CurrentStep current = new CurrentStep(call.branch(), committed);
             Object[] arguments = runner.json.decodeArguments(method, payload.path("arguments"),
                     callback.method().getParameterCount());
@@ -92,7 +93,7 @@ final class StepCallbacks {
                 TransactionSynchronizationUtils.triggerFlush();
                 checkEntities.run();
                 if (committed) {
-                    runner.compensations.checkCallback(step, call, runner.transactions.getChanges(), doubt);
+                    runner.compensations.checkCallback(call, token, runner.transactions.getChanges(), doubt);
                 }
             }
             return verdict;
