@@ -43,7 +43,7 @@ static inline void record_put_row(struct row_writer *w, struct assent_bytes suff
 
 /* False: `row` is where it would be. */
 bool record_find_row(struct assent_bytes record, struct assent_bytes suffix, struct packed_row *row);
-/* Forwards the first row at or after `from`, backwards the last one before it.  NULL is the respective end. */
+/* Forwards the first row at or after `from`, backwards the last one before it.  NULL sets no bound. */
 bool record_search(struct assent_bytes record, const struct assent_bytes *from, bool forward,
                    struct packed_row *row);
 

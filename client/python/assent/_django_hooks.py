@@ -52,14 +52,14 @@ def read_values(value: Any, depth: int = VALUE_DEPTH) -> object:
     if kind in (list, tuple, set, dict):
         members = value.values() if kind is dict else value
         parts: dict[Any, Any] = dict(enumerate([len(value), *itertools.islice(members, MEMBERS_MAX)]))
-    elif kind is types.FunctionType:
+    elif issubclass(kind, types.FunctionType):
         parts = {"defaults": value.__defaults__}
         for name, cell in zip(value.__code__.co_freevars, value.__closure__ or (), strict=True):
             with contextlib.suppress(ValueError):  # the variable has no value
                 parts[name] = cell.cell_contents
     elif kind is functools.partial:
         parts = {"function": value.func, **value.keywords} | {str(index): one for index, one in enumerate(value.args)}
-    elif kind is types.MethodType:
+    elif issubclass(kind, types.MethodType):
         parts = {"self": value.__self__}
     else:  # the objects below a request, a view or a client change all the time
         parts, is_record = {"": id(value)}, issubclass(kind, Model) or hasattr(kind, "__dataclass_fields__")

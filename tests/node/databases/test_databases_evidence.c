@@ -100,8 +100,8 @@ static void recover_lost_commit(const struct branch *b, const struct got *got)
     assert_int_equal(count_rows(b), 1);
 }
 
-/* Without the wait nearly every commit is lost.  With it, one is lost only if the server's thread stalls after
- * it has left the process list, and the guard row must then reveal that. */
+/* Without the wait nearly every commit is lost.  With it, one is lost only if the server's thread stalls
+ * after it has left the process list, and the guard row must then reveal that. */
 static void a_commit_waits_for_a_closing_session(void **state)
 {
     (void)state;
