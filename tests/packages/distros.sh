@@ -84,7 +84,8 @@ copy_source() {
     git clone -q --no-checkout --single-branch "file://$source" "$work/clone"
     git -C "$work/clone" reset -q
     mv "$work/clone/.git" "$root$home/assent/"
-    enter chown -R "$account:" "$home/assent"
+    # In root's kept build, the templates of database servers belong to the servers' accounts.
+    [ "$account" = root ] || enter chown -R "$account:" "$home/assent"
 }
 
 results='' failed=''
