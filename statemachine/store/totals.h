@@ -40,8 +40,8 @@ bool totals_check_scan(enum store_table table, struct row_sum found, struct row_
 
 /* ---- the two stored rows ----
  *
- * Version 0.3 reads and writes only the counters, and so it can still open this version's files.  The sums
- * name their position in the log, which shows whether that version has changed the state since. */
+ * Version 0.3 reads and writes only the counters, and so it can open this version's files until the feature
+ * level rises.  The sums name their position in the log, which shows whether it has changed the state. */
 
 #define TOTALS_SUMS_NR        (STORE_TABLE_NR + 3) /* three tables have both live rows and history */
 #define TOTALS_COUNTERS_BYTES (1 + sizeof(uint64_t) * (2 + STORE_TABLE_NR))
