@@ -1,9 +1,16 @@
 /* Processes that assentctl starts. */
+#include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
+#include <sched.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdint.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 /* after the headers it needs */
 #include <cmocka.h>
@@ -42,6 +49,39 @@ static void a_name_may_go_on(void **state)
     assert_false(other);
 }
 
+static void *exit_at_end_of_file(void *descriptor)
+{
+    char byte;
+    _exit((int)read((int)(intptr_t)descriptor, &byte, 1));
+}
+
+/* A killed node loses its arguments with its first thread, and its ports with its last. */
+static void a_process_has_not_ended_while_one_thread_is_left(void **state)
+{
+    (void)state;
+    int ends[2];
+    assert_int_equal(pipe(ends), 0);
+    const pid_t pid = fork();
+    if (pid == 0) {
+        pthread_t thread;
+        close(ends[1]);
+        if (pthread_create(&thread, NULL, exit_at_end_of_file, (void *)(intptr_t)ends[0]) != 0)
+            _exit(1);
+        syscall(SYS_exit, 0);
+    }
+    assert_true(pid > 0);
+    const char *const name = program_invocation_short_name, *const mark = program_invocation_name;
+    for (const time_t end = time(NULL) + 60; process_is(pid, name, mark) && time(NULL) < end;)
+        sched_yield();
+    assert_false(process_is(pid, name, mark));
+    assert_false(process_wait(pid, name, mark, 1));
+    assert_true(process_wait(pid, "stranger", mark, 1));
+    close(ends[1]);
+    assert_true(process_wait(pid, name, mark, 60000));
+    assert_int_equal(waitpid(pid, NULL, WNOHANG), pid);
+    close(ends[0]);
+}
+
 static void a_program_that_is_not_there_is_an_error(void **state)
 {
     (void)state;
@@ -56,6 +96,7 @@ int main(void)
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_program_is_recognised_as_soon_as_it_is_started),
         cmocka_unit_test(a_name_may_go_on),
+        cmocka_unit_test(a_process_has_not_ended_while_one_thread_is_left),
         cmocka_unit_test(a_program_that_is_not_there_is_an_error),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -11,6 +11,7 @@
 
 #include "client/ctl/local/local.h"
 #include "client/ctl/local/ports.h"
+#include "client/ctl/local/process.h"
 
 /* Where the first node listens.  --port P chooses all three: P, P + 10 and P + 20. */
 #define HTTP_PORT    8080
@@ -87,6 +88,8 @@ enum exit_code local_check_ports(const struct local *l)
     for (int i = 0; i < l->nodes_n; i++) {
         if (local_alive(&l->nodes[i]))
             continue;
+        /* A node that somebody has just killed still has its ports. */
+        (void)process_wait(l->nodes[i].pid, DAEMON, l->nodes[i].data, l->ctl->timeout_ms);
         ports[n++] = port_of(l->nodes[i].http);
         ports[n++] = port_of(l->nodes[i].rpc);
         ports[n++] = port_of(l->nodes[i].raft);

@@ -61,10 +61,10 @@ static void fork_again(char *const *argv, const char *log, int report)
     _exit(0);
 }
 
-static size_t read_cmdline(pid_t pid, char *out, size_t size)
+static size_t read_proc_file(pid_t pid, const char *file, char *out, size_t size)
 {
     char path[64];
-    (void)snprintf(path, sizeof path, "/proc/%ld/cmdline", (long)pid);
+    (void)snprintf(path, sizeof path, "/proc/%ld/%s", (long)pid, file);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return 0;
@@ -74,7 +74,12 @@ static size_t read_cmdline(pid_t pid, char *out, size_t size)
         at += (size_t)n;
     (void)close(fd);
     out[at] = '\0';
-    return at; /* 0 for a zombie */
+    return at;
+}
+
+static size_t read_cmdline(pid_t pid, char *out, size_t size)
+{
+    return read_proc_file(pid, "cmdline", out, size); /* 0 for a zombie */
 }
 
 /* The pipe closes early in exec, before /proc shows the new arguments.  Until then process_is()
@@ -153,13 +158,22 @@ bool process_signal(pid_t pid, const char *name, const char *mark, int sig)
     return sent;
 }
 
+/* A process that exits loses its arguments first, and its ports and locks last.  In between, /proc shows only
+ * the first 15 bytes of its name. */
+static bool is_exiting(pid_t pid, const char *name)
+{
+    char text[16];
+    return read_cmdline(pid, text, sizeof text) == 0 && read_proc_file(pid, "comm", text, sizeof text) > 0 &&
+           strncmp(text, name, strnlen(name, sizeof text - 1)) == 0;
+}
+
 bool process_wait(pid_t pid, const char *name, const char *mark, uint32_t timeout_ms)
 {
-    int fd = pin(pid, name, mark);
+    int fd = pid > 0 ? pidfd_open(pid, 0) : -1;
     if (fd < 0)
         return true;
     struct pollfd p = {.fd = fd, .events = POLLIN};
-    int rc = poll(&p, 1, (int)timeout_ms);
+    int rc = process_is(pid, name, mark) || is_exiting(pid, name) ? poll(&p, 1, (int)timeout_ms) : 1;
     (void)close(fd);
     return rc > 0;
 }

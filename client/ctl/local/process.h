@@ -19,7 +19,7 @@ bool process_is(pid_t pid, const char *name, const char *mark);
 /* Send `sig` to it if it is still that program, checked after the pid was pinned.  False: it is not. */
 bool process_signal(pid_t pid, const char *name, const char *mark, int sig);
 
-/* Wait until it has ended.  False: it still runs after `timeout_ms`. */
+/* Wait until it has ended and released its ports.  False: it still runs after `timeout_ms`. */
 bool process_wait(pid_t pid, const char *name, const char *mark, uint32_t timeout_ms);
 
 /* Number of "KILL", "SIGTERM", "9"; 0: no such signal. */
