@@ -428,7 +428,8 @@ class Psycopg(PostgreSql):
         factory: Any = psycopg.AsyncCursor if self.is_async else psycopg.Cursor
         cursor = factory(self.connection, row_factory=psycopg.rows.tuple_row)
         await resolve(cursor.execute(sql.replace("?", "%s"), values or None, prepare=False))
-        return await resolve(cursor.fetchall()) if cursor.description else []
+        has_rows = cursor.pgresult.nfields  # `description` would look up the type of each column
+        return await resolve(cursor.fetchall()) if has_rows else []
 
     def is_idle(self) -> bool:
         return bool(self.connection.info.transaction_status == 0)  # libpq's PQTRANS_IDLE
@@ -888,8 +889,14 @@ DRIVERS: dict[tuple[str, str], tuple[type[Database], bool]] = {
 }
 
 
-def list_classes(connection: object) -> list[tuple[str, str]]:
-    return [(base.__module__.partition(".")[0], base.__name__) for base in type(connection).__mro__]
+@functools.lru_cache(maxsize=256)
+def list_bases(kind: type) -> tuple[tuple[str, str], ...]:
+    return tuple((base.__module__.partition(".")[0], base.__name__) for base in kind.__mro__)
+
+
+def list_classes(connection: object) -> tuple[tuple[str, str], ...]:
+    kind: type = type(connection)
+    return list_bases(kind)
 
 
 def is_connection(candidate: object) -> bool:
