@@ -2,11 +2,15 @@
 
 Each row calls the action as the coordinator would, and compares the account with the outcome that it would report.
 """
+import asyncio
 import concurrent.futures
 import contextlib
 import functools
 import secrets
 
+import django.core.handlers.asgi
+import django.core.handlers.wsgi
+import django.core.signals
 import django.db.transaction
 import django.http
 import django.test
@@ -30,6 +34,7 @@ import assent
 import assent.django
 import assent.fastapi
 import assent.flask
+from assent import _scope
 from assent._blocking import run
 
 
@@ -297,6 +302,100 @@ def test_a_write_beside_the_block_is_reported(participant, place, caplog):
         participant.begin()
         with stacks.expect_report(report, "before or after its guarded block", caplog):
             assert (participant.call(plan, "compensate"), participant.read_stored()) == (status, balance)
+
+
+def create_fastapi_layers(serve, visit, monkeypatch):
+    def depend():
+        visit("dependency")
+        yield
+        visit("after yield")
+
+    def respond(request: assent.fastapi.Incoming, tasks: fastapi.BackgroundTasks):
+        tasks.add_task(visit, "task")
+        serve(request)
+
+    async def surround(request, call_next):
+        visit("middleware")
+        return await call_next(request)
+
+    (app := fastapi.FastAPI()).post("/", dependencies=[fastapi.Depends(depend)])(respond)
+    app.add_middleware(assent.fastapi.JoinMiddleware, engines={}, client=assent.AsyncClient("127.0.0.1:1"), key="k" * 32)
+    app.middleware("http")(surround)
+    return app, ["middleware", "dependency", "task", "after yield"]
+
+
+def create_flask_layers(serve, visit, monkeypatch):
+    (app := flask.Flask(__name__)).post("/")(assent.flask.participant(lambda request: serve(request) or ""))
+    app.before_request(lambda: visit("before"))
+    app.after_request(lambda response: visit("after") or response)
+    app.teardown_request(lambda _: visit("teardown"))
+    return app, ["before", "after", "teardown"]
+
+
+def create_django_layers(kind, serve, visit, monkeypatch):
+    view = assent.django.participant(lambda request: serve(request) or django.http.HttpResponse())
+    for name, value in {"ROOT_URLCONF": (django.urls.path("", view),), "ASSENT_CLIENT": assent.Client("127.0.0.1:1"),
+                        "ASSENT_PROPAGATION_KEY": "k" * 32, "ASSENT_DATABASES": {}, "VISIT": visit,
+                        "MIDDLEWARE": [f"{__name__}.surround_view", "assent.django.JoinMiddleware"] * 2}.items():
+        monkeypatch.setattr(django.conf.settings, name, value, raising=False)
+    for name in "request_started", "request_finished":
+        monkeypatch.setattr(signal := getattr(django.core.signals, name), "receivers", [])
+        signal.connect(lambda name=name, **_: visit(name), weak=False)
+    return kind(), ["request_started", "before", "after", "request_finished"]
+
+
+def surround_view(get_response):
+    def call(request):
+        django.conf.settings.VISIT("before")
+        response = get_response(request)
+        django.conf.settings.VISIT("after")
+        return response
+    return call
+
+
+LAYERS = {"fastapi": create_fastapi_layers, "flask": create_flask_layers,
+          "django-wsgi": functools.partial(create_django_layers, django.core.handlers.wsgi.WSGIHandler),
+          "django-asgi": functools.partial(create_django_layers, django.core.handlers.asgi.ASGIHandler)}
+
+
+@pytest.mark.parametrize("framework", LAYERS)
+def test_a_write_around_the_handler_is_reported(framework, sqlite, monkeypatch, caplog):
+    def serve(request):
+        with guard.enter(sqlite.connect, request):  # of an empty compensation
+            pass
+
+    def visit(place):
+        if place == chosen:
+            with context(), engine.begin() as connection:
+                connection.exec_driver_sql(f"insert or ignore into account values ('{account}', 0)")
+
+    async def send_async(headers):
+        async with httpx.AsyncClient(transport=httpx.ASGITransport(app)) as http:
+            await http.post("http://test/", headers=headers)
+
+    def send(headers):
+        """In this process, so that it returns only when all layers have ended."""
+        with contextlib.suppress(assent.Error):
+            if framework in ("fastapi", "django-asgi"):
+                asyncio.run(send_async(headers))
+            else:
+                with httpx.Client(transport=httpx.WSGITransport(app)) as http:
+                    http.post("http://test/", headers=headers)
+        return bool(sqlite.run(f"select 1 from account where id = '{account}'"))
+
+    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
+    app, places = LAYERS[framework](serve, visit, monkeypatch)
+    for chosen in places:
+        _scope.get_view.cache_clear()
+        # The third row reveals the guard's setting.
+        for strict, context, report, is_stored in [
+                (False, contextlib.nullcontext, "logged", True), (True, contextlib.nullcontext, "logged", True),
+                ("all", assent.outside, "", True), ("all", contextlib.nullcontext, "logged", False)]:
+            guard, account = assent.Guard(key=None, strict=strict), secrets.token_hex(8)
+            with stacks.expect_report(report, "before or after its guarded block", caplog):
+                assert send(make_request("compensate", account, "5").headers) == is_stored, chosen
+    chosen, account = places[0], secrets.token_hex(8)
+    assert send({})  # an ordinary request is not watched
 
 
 @pytest.mark.parametrize("kind", FRAMEWORKS)

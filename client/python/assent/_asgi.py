@@ -19,8 +19,17 @@ from ._errors import Refused
 from ._handler import FinalResponse
 from ._joined import JoinedRequest, Stack, record_exception
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, Key, RequiredPaths, read_keys
+from ._scope import (
+    Strict,
+    Surroundings,
+    check_strict,
+    current,
+    enter_scope,
+    get_handler_scope,
+    install_hooks,
+    watch_asgi_call,
+)
 from ._scope import Scope as RequestScope
-from ._scope import Strict, Surroundings, check_strict, current, enter_scope, install_hooks
 from ._steps import BODY_BYTES_MAX, PATH, Steps
 from ._unseen_writes import Policy, check_policy
 
@@ -61,16 +70,21 @@ Router.__call__ = route_request  # type: ignore[method-assign,assignment]
 async def serve_alone(app: ASGIApp, scope: Scope, receive: Receive, send: Send, refuses_all: bool = False) -> None:
     """FastAPI ends a dependency after the response.  If its block then fails, the response must be an error."""
     delayed: list[Message] = []
+    request_scope: RequestScope | None
 
     async def send_after_blocks(message: Message) -> None:
-        is_delayed = request_scope.open_blocks and (delayed or message["type"] == "http.response.start")
+        is_delayed = request_scope and request_scope.open_blocks and (delayed or message["type"] == "http.response.start")
         delayed.append(message)
         while delayed and not is_delayed:
             await send(delayed.pop(0))
 
-    request_scope = Surroundings(refuses_all) if TRANSACTION_HEADER in Headers(scope=scope) else RequestScope()
-    with enter_scope(request_scope), contextlib.closing(request_scope):
-        await app(scope, receive, send_after_blocks)
+    with watch_asgi_call(scope):
+        if request_scope := get_handler_scope():
+            await app(scope, receive, send_after_blocks)
+        else:
+            request_scope = Surroundings(refuses_all) if TRANSACTION_HEADER in Headers(scope=scope) else RequestScope()
+            with enter_scope(request_scope), contextlib.closing(request_scope):
+                await app(scope, receive, send_after_blocks)
     for message in delayed:
         await send(message)
 
@@ -141,7 +155,7 @@ class JoinMiddleware:
         if scope["type"] != "http":
             await self._app(scope, receive, send)
             return
-        previous, headers = current.get(), Headers(scope=scope)
+        previous, of_call, headers = current.get(), get_handler_scope(), Headers(scope=scope)
 
         async def send_and_record(message: Message) -> None:
             if 200 <= message.get("status", 0) < 300:
@@ -161,6 +175,7 @@ class JoinMiddleware:
                 refusal = RequiredPaths.REFUSAL
                 await PlainTextResponse(refusal, 400, {REFUSAL_HEADER: refusal})(scope, receive, send)
             else:
+                current.set(of_call or current.get())  # the first includes the outer middleware
                 await serve_alone(self._app, scope, receive, send_and_record)
         finally:
             current.set(previous)

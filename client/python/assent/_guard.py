@@ -24,6 +24,7 @@ from ._scope import (
     check_strict,
     current,
     enter_scope,
+    get_handler_scope,
     get_transaction,
     log,
     warn_once,
@@ -468,8 +469,8 @@ class AsyncGuard(BaseGuard):
         call = parse_call(request)
         if call.op not in FIRST_STATES:
             raise Refused(f"the guard does not know the operation {call.op!r}", 400)
-        if isinstance(outer, HandlerScope) and outer.is_open:
-            outer.note_block(self._strict == "all")
+        if of_call := get_handler_scope():
+            of_call.note_block(self._strict == "all")
         await record_contradiction(connection, self._table, call)
         request._open_blocks.append(call)
         try:

@@ -23,7 +23,7 @@ from typing import Any, Literal, NamedTuple
 
 from ._blocking import is_blocking, run
 from ._errors import Refused
-from ._scope import Block, HandlerScope, Scope, View, current, enter_scope, install_framework_hooks, log
+from ._scope import Block, View, current, enter_scope, find_handler_scope, log, watch_call
 
 Result = Literal["SUCCESS", "ONGOING", "FAILURE", "ERROR"]  # after the last, the coordinator repeats the call
 # Returns the status and the body of a handler's result.  The body is bytes, or a value that is sent as JSON.
@@ -187,18 +187,14 @@ class Handler:
     def _run_here(self, is_async: bool) -> Iterator[None]:
         self._caller, self._is_async = identify_caller(), is_async
         previous = current_handler.set(self)
-        scope, outer = self._scope, current.get()
+        scope = self._scope
         try:
-            if scope is not None and scope.is_open and scope._outer is outer:
+            if scope is not None and scope.is_open and scope._outer is current.get():
                 with enter_scope(scope):
                     yield
-            elif outer is None or (type(outer) in (Scope, HandlerScope) and not outer.is_deliberate):
-                with contextlib.suppress(ImportError):  # a block reports an unsupported version
-                    install_framework_hooks()
-                with contextlib.closing(HandlerScope(outer, self.view)) as around, enter_scope(around):
-                    yield
             else:
-                yield
+                with watch_call(find_handler_scope(self.view)):
+                    yield
         finally:
             self._caller = None
             current_handler.reset(previous)

@@ -20,7 +20,7 @@ from ._handler import current_handler
 from ._late_tasks import watch_connection
 from ._local_settings import LocalSettings
 from ._savepoints import Effect, Markers, find_scope, follow_savepoints, parse_savepoints
-from ._scope import HandlerScope, current, is_incidental
+from ._scope import current, get_handler_scope, is_incidental
 from ._sql_text import calls_routine
 from ._unseen_writes import WRITE, TableUsage, check_outside_rows
 
@@ -43,8 +43,8 @@ def check_other_connection(driver: object, kind: str, name: object, sql: object,
     check_outside_rows(sql, has_written, is_other)
     if (scope := current.get()) is not None and scope.tables is not None and is_other:
         scope.tables.check_outside(f"{'postgresql' if kind == 'postgresql' else 'mysql'}:{name}")
-    if has_written and is_other and isinstance(scope, HandlerScope) and scope.is_open and not is_incidental():
-        scope.record_write(f"the database {name!r}")
+    if has_written and is_other and (of_call := get_handler_scope()) and not is_incidental():
+        of_call.record_write(f"the database {name!r}")
 
 
 def follow_statement(connection: object, driver: object, label: Callable[[], str], sql: object, is_write: bool) -> None:

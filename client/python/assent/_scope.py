@@ -6,7 +6,7 @@
     a joined request                       is refused
     a thread that a block has started      is refused with strict=True; otherwise it commits, and is flagged
     the code around a joined request       commits, and causes a warning
-    a handler, around its guarded block    commits, and causes a warning
+    a request, around its guarded block    commits, and causes a warning
     outside(), an ordinary request         is not watched
 
 Tasks inherit the scope.  They and the threads stay watched after the block if its work is or may yet be undone.
@@ -22,9 +22,9 @@ import logging
 import sys
 import threading
 import traceback
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from types import ModuleType
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from ._errors import Error
 
@@ -398,37 +398,47 @@ class Surroundings(Scope):
 
 @dataclasses.dataclass
 class View:
-    """What the earlier calls of a handler have revealed."""
+    """What the earlier calls of a handler or path have revealed."""
 
     refuses_all: bool = False  # the setting of its guard
 
 
+@functools.lru_cache(maxsize=1000)
+def get_view(path: object) -> View:
+    return View()
+
+
 class HandlerScope(Scope):
-    """Of a participant's handler before and after its guarded block.
+    """Of all that runs for a participant's call before and after its guarded block, from the outermost middleware on.
 
     Only strict="all" asks the server, which costs statements.  Otherwise the drivers' row counts reveal a write.
     """
 
     MESSAGE = (
-        "a handler writes to {} before or after its guarded block, so that write survives a refusal, and repeated and "
-        f"empty calls make it too: write in the block, {REMEDY}"
+        "a handler, or its middleware, dependency or background task, writes to {} before or after its guarded block, "
+        f"so that write survives a refusal, and repeated and empty calls make it too: write in the block, {REMEDY}"
     )
+    is_open = False  # except in `watch_call()`
 
-    def __init__(self, outer: Scope | None, view: View | None) -> None:
+    def __init__(self, outer: Scope | None) -> None:
         super().__init__(outer)
-        self.is_strict = self.refuses_all = view is not None and view.refuses_all
-        self._view = view
+        self.refuses_all = False
+        self._views: list[View] = []
         self._has_block = False  # a handler without one may be idempotent in another way
         self._early_write = ""
+
+    def add_view(self, view: View) -> None:
+        self._views.append(view)
+        self.is_strict = self.refuses_all = self.refuses_all or view.refuses_all
 
     def note_block(self, refuses_all: bool) -> None:
         """An earlier write has committed.  Refusing the call helps only if its repetition cannot write again."""
         self.is_strict = self.refuses_all = refuses_all
         self._has_block = True
-        if self._view is not None:
-            self._view.refuses_all = refuses_all
+        for view in self._views:
+            view.refuses_all = refuses_all
         if self._early_write:
-            warn_or_refuse(self if self._view else None, self.MESSAGE.format(self._early_write))
+            warn_or_refuse(self if self._views else None, self.MESSAGE.format(self._early_write))
 
     def is_watching(self) -> bool:
         return self.is_open and self.refuses_all
@@ -441,6 +451,53 @@ class HandlerScope(Scope):
             warn_once(self.MESSAGE.format(name))
         else:
             self._early_write = name
+
+
+def get_handler_scope() -> HandlerScope | None:
+    scope = current.get()
+    return scope if isinstance(scope, HandlerScope) and scope.is_open else None
+
+
+def find_handler_scope(view: View | None) -> HandlerScope | None:
+    """That of the running call, or a new one.  None within a block or `outside()`."""
+    if (scope := get_handler_scope()) is None:
+        if (outer := current.get()) is not None and (type(outer) not in (Scope, HandlerScope) or outer.is_deliberate):
+            return None
+        with contextlib.suppress(ImportError):  # a block reports an unsupported version
+            install_framework_hooks()
+        scope = HandlerScope(outer)
+    if view is not None:
+        scope.add_view(view)
+    return scope
+
+
+@contextlib.contextmanager
+def watch_call(scope: HandlerScope | None) -> Iterator[None]:
+    """Each layer of a framework enters the scope, possibly in a thread of its own.  The outermost closes it."""
+    if scope is None:
+        yield
+        return
+    previous, was_open, scope.is_open = current.get(), scope.is_open, True
+    current.set(scope)
+    try:
+        yield
+    finally:
+        current.set(previous)
+        if was_open:
+            scope._run_callbacks()
+        else:
+            scope.close()
+
+
+def watch_wsgi_call(environ: Mapping[str, object]) -> contextlib.AbstractContextManager[None]:
+    is_call = "HTTP_ASSENT_OP" in environ and "HTTP_ASSENT_TRANSACTION" not in environ
+    return watch_call(find_handler_scope(get_view(environ.get("PATH_INFO"))) if is_call else None)
+
+
+def watch_asgi_call(request: Mapping[str, Any]) -> contextlib.AbstractContextManager[None]:
+    headers = dict(request["headers"])
+    is_call = b"assent-op" in headers and b"assent-transaction" not in headers
+    return watch_call(find_handler_scope(get_view(request["path"])) if is_call else None)
 
 
 class Background(Scope):

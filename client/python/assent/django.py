@@ -10,7 +10,9 @@ from typing import Any, TypeVar, cast
 from asgiref.sync import iscoroutinefunction, markcoroutinefunction
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
+from django.core.handlers.asgi import ASGIHandler
 from django.core.handlers.base import BaseHandler
+from django.core.handlers.wsgi import WSGIHandler
 from django.db import connections, transaction
 from django.http import HttpRequest, HttpResponse
 from django.utils.module_loading import import_string
@@ -24,7 +26,19 @@ from ._django_hooks import replace_method
 from ._handler import FinalResponse, Handler, wrap_view
 from ._joined import JoinedRequest, Stack, record_exception
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths, read_keys
-from ._scope import Scope, Surroundings, background, check_strict, current, enter_scope
+from ._scope import (
+    HandlerScope,
+    Scope,
+    Surroundings,
+    background,
+    check_strict,
+    current,
+    enter_scope,
+    get_handler_scope,
+    watch_asgi_call,
+    watch_call,
+    watch_wsgi_call,
+)
 from ._step_databases import DjangoAlias
 from ._steps import PATH, Steps
 from ._unseen_writes import check_policy
@@ -67,19 +81,27 @@ def _wrap_any_view(original: Callable[..., Any], handler: Any, view: Any) -> Any
     return markcoroutinefunction(call) if iscoroutinefunction(atomic_view) else call
 
 
+def _close_response(scope: HandlerScope, close: Callable[[], None]) -> None:
+    with watch_call(scope):
+        close()
+
+
 def _check_response(request: HttpRequest, response: Any) -> Any:
     if (final := request.META.get(FinalResponse.KEY)) and final.must_fail(*_describe_response(response)):
         response.status_code = 500
         response[REFUSAL_HEADER] = final.REFUSAL
     if "HTTP_ASSENT_TRANSACTION" in request.META:  # close() sends the signal request_finished
         response.close = _watch_surroundings(request)(response.close)
+    elif scope := get_handler_scope():
+        response.close = functools.partial(_close_response, scope, response.close)
     return response
 
 
 @contextlib.contextmanager
 def _watch_surroundings(request: HttpRequest) -> Iterator[None]:
     if "HTTP_ASSENT_TRANSACTION" not in request.META:
-        yield
+        with watch_wsgi_call(request.META):  # Django's test client bypasses the handlers of WSGI and ASGI
+            yield
         return
     refuses_all = getattr(settings, "ASSENT_STRICT", False) == "all"
     with contextlib.closing(Surroundings(refuses_all)) as scope, enter_scope(scope):
@@ -96,11 +118,24 @@ async def _get_response_async(original: Callable[..., Any], handler: Any, reques
         return _check_response(request, await original(handler, request))
 
 
+def _serve_wsgi(original: Callable[..., Any], handler: Any, environ: Any, start_response: Any) -> Any:
+    """The signal request_started precedes get_response()."""
+    with watch_wsgi_call(environ):
+        return original(handler, environ, start_response)
+
+
+async def _serve_asgi(original: Callable[..., Any], handler: Any, scope: Any, receive: Any, send: Any) -> None:
+    with watch_asgi_call(scope):
+        await original(handler, scope, receive, send)
+
+
 def _process_exception(original: Callable[..., Any], handler: Any, exception: Exception, request: HttpRequest) -> Any:
     record_exception(exception)
     return original(handler, exception, request)
 
 
+replace_method(WSGIHandler, "__call__", _serve_wsgi)
+replace_method(ASGIHandler, "handle", _serve_asgi)
 replace_method(BaseHandler, "make_view_atomic", _wrap_any_view)
 replace_method(BaseHandler, "get_response", _get_response)
 replace_method(BaseHandler, "get_response_async", _get_response_async)
@@ -238,7 +273,7 @@ class JoinMiddleware:
         if self._steps is not None and (found := PATH.search(request.path_info)):
             status, body = run(self._steps._respond(found[1], read_request(request)))
             return HttpResponse(body, status=status, content_type="application/json" if status == 200 else "text/plain")
-        scope = Scope(current.get())
+        scope = get_handler_scope() or Scope(current.get())
         scope.occupies_worker = not hasattr(request, "scope")  # with ASGI, each request has a thread of its own
         with enter_scope(scope):
             response = self._serve(request)

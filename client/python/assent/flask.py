@@ -10,6 +10,7 @@ from . import Refused, Request
 from ._call import read_wsgi_target
 from ._handler import FinalResponse, Handler, wrap_view
 from ._propagation import REFUSAL_HEADER
+from ._scope import watch_wsgi_call
 
 __all__ = ["participant", "read_request"]
 
@@ -34,6 +35,13 @@ def _describe_response(result: Any) -> tuple[int, object]:
 
 
 _dispatch_request, _finalize_request = flask.Flask.dispatch_request, flask.Flask.finalize_request
+_call_application = flask.Flask.__call__
+
+
+@functools.wraps(_call_application)
+def _watch_request(app: flask.Flask, environ: dict[str, Any], start_response: Any) -> Any:
+    with watch_wsgi_call(environ):
+        return _call_application(app, environ, start_response)
 
 
 @functools.wraps(_dispatch_request)
@@ -52,6 +60,7 @@ def _check_response(app: flask.Flask, *args: Any, **options: Any) -> Any:
     return response
 
 
+flask.Flask.__call__ = _watch_request  # type: ignore[method-assign,assignment]
 flask.Flask.dispatch_request = _dispatch_with_handler  # type: ignore[method-assign,assignment]
 flask.Flask.finalize_request = _check_response  # type: ignore[method-assign,assignment]
 
