@@ -23,7 +23,6 @@ from ._scope import (
     check_inner_block,
     check_strict,
     current,
-    enter_scope,
     get_handler_scope,
     get_transaction,
     log,
@@ -261,15 +260,17 @@ class GuardedBlock:
     def _watch_hooks(self) -> Iterator[None]:
         """They run only after a commit, so their writes are not those of the handler."""
         outer = current.get()
+        current.set(Scope(outer) if isinstance(outer, HandlerScope) else outer)
         try:
-            with enter_scope(Scope(outer)) if isinstance(outer, HandlerScope) else contextlib.nullcontext():
-                yield
+            yield
         except Exception:
             if self.is_committed and self.is_delivered and self._scope is not None:
                 log.error(FAILED_HOOK, self._call.branch, self._call.xid)
                 if self._scope.refuses_all and not self._call.branch.startswith("consumer:"):
                     self.stop_branch()
             raise
+        finally:
+            current.set(outer)
 
     def stop_branch(self) -> None:
         """Its next call in this process makes it unfinished."""

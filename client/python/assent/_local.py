@@ -66,7 +66,7 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
 
 
 def is_connector(handle: object) -> bool:
-    return inspect.isroutine(handle) or isinstance(handle, functools.partial)
+    return callable(handle) and (inspect.isroutine(handle) or isinstance(handle, functools.partial))
 
 
 class Local:
