@@ -12,6 +12,7 @@ import fastapi.testclient
 import pytest
 import servers
 import sqlalchemy
+import stacks
 import test_joined_requests
 from django.core.cache import cache
 from django.db import connections, transaction
@@ -22,7 +23,7 @@ from test_scope import READ, UPDATE
 
 import assent
 import assent.fastapi
-from assent import _joined, _scope, _unseen_writes
+from assent import _joined, _propagation, _scope, _unseen_writes
 
 caller, client, service = test_joined_requests.caller, test_joined_requests.client, test_joined_requests.service
 no_atomic_requests = test_joined_requests.no_atomic_requests
@@ -143,6 +144,63 @@ def test_a_success_after_the_only_write_has_failed(caller, service, settings, no
         settings.policy = "allow" if is_declared else "warn"
         with expect_report(report, "has left no write", caplog), caller.client.transaction(wait=90):
             caller.http.post("/hook")
+
+
+@for_services("fastapi-psycopg", "django-wsgi")
+def test_a_success_without_a_write_on_a_required_path(caller, service, settings, no_atomic_requests, monkeypatch, caplog):
+    def declare(_):
+        with assent.outside():
+            pass
+
+    def read(_):
+        run_local(service, READ.format(caller.account))
+
+    settings.strict, service.then = "all", read
+    with expect_report("", "has changed no row", caplog), caller.client.transaction(wait=90):
+        caller.http.post("/hook")
+    monkeypatch.setattr(_propagation.RequiredPaths, "match", lambda *_: True)
+    for settings.strict, is_declared, report in MODES:
+        settings.policy = "allow" if is_declared else "warn"
+        with expect_report(report, "has changed no row", caplog), caller.client.transaction(wait=90):
+            caller.http.post("/hook")
+    settings.policy = "warn"
+    for method, service.then in ("GET", read), ("POST", declare), ("POST", lambda _: run_local(
+            service, UPDATE.format(caller.account))):
+        with expect_report("", "has changed no row", caplog), caller.client.transaction(wait=90):
+            caller.http.request(method, "/hook")
+    with expect_report("logged", "If its caller ignores that", caplog):
+        assert caller.http.post("/hook").status_code == 400
+
+
+@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Django, stacks.DJANGO_POSTGRESQL, "postgresql"),
+                                   stacks.Stack(stacks.Connection, "psycopg", "postgresql")], ids=str)
+def test_a_commit_after_a_caught_error_in_one_of_two_databases(client, bank, stack, caplog):
+    first, second = bank.servers
+    duplicate = f"insert into account values ('{bank.account}', 0)"
+    engine = stacks.Connection("pymysql", second).create_engine()
+
+    async def test(layer):
+        async def attempt(statements):
+            with contextlib.suppress(sqlalchemy.exc.IntegrityError, django.db.IntegrityError):
+                with transaction.atomic("bank") if layer.handle == "bank" else layer.handle.begin_nested():
+                    for sql in statements:
+                        await layer.execute(sql)
+
+        rows = [(*mode, 1, work) for mode in MODES for work in ([bank.sql(-1000)], [bank.sql(-1), duplicate])]
+        rows += [("all", False, "", 1, [duplicate]), ("all", False, "", 0, [bank.sql(-1000)])]
+        for strict, is_declared, report, credit, statements in rows:
+            before = second.balance(bank.account)
+            with engine.connect() as other, expect_report(report, "has caught an error of postgresql", caplog):
+                with client.transaction(strict=strict, wait=90) as tx:
+                    tx.join(first.name, layer.handle)
+                    tx.join(second.name, other)
+                    other.exec_driver_sql(bank.sql(credit) if credit else "select 1")
+                    with assent.outside() if is_declared else contextlib.nullcontext():
+                        await attempt(statements)
+            bank.check(100, before + credit * (report != "refused"))
+
+    stack.run(first, test)
+    engine.dispose()
 
 
 @for_services("django-wsgi")

@@ -19,6 +19,7 @@ from ._errors import Refused
 from ._handler import FinalResponse
 from ._joined import JoinedRequest, Stack, record_exception
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, Key, RequiredPaths, read_keys
+from ._scope import Scope as RequestScope
 from ._scope import (
     Strict,
     Surroundings,
@@ -29,7 +30,6 @@ from ._scope import (
     install_hooks,
     watch_asgi_call,
 )
-from ._scope import Scope as RequestScope
 from ._steps import BODY_BYTES_MAX, PATH, Steps
 from ._unseen_writes import Policy, check_policy
 
@@ -70,16 +70,16 @@ Router.__call__ = route_request  # type: ignore[method-assign,assignment]
 async def serve_alone(app: ASGIApp, scope: Scope, receive: Receive, send: Send, refuses_all: bool = False) -> None:
     """FastAPI ends a dependency after the response.  If its block then fails, the response must be an error."""
     delayed: list[Message] = []
-    request_scope: RequestScope | None
 
     async def send_after_blocks(message: Message) -> None:
-        is_delayed = request_scope and request_scope.open_blocks and (delayed or message["type"] == "http.response.start")
+        is_delayed = request_scope.open_blocks and (delayed or message["type"] == "http.response.start")
         delayed.append(message)
         while delayed and not is_delayed:
             await send(delayed.pop(0))
 
     with watch_asgi_call(scope):
-        if request_scope := get_handler_scope():
+        if of_call := get_handler_scope():
+            request_scope: RequestScope = of_call
             await app(scope, receive, send_after_blocks)
         else:
             request_scope = Surroundings(refuses_all) if TRANSACTION_HEADER in Headers(scope=scope) else RequestScope()
@@ -172,7 +172,7 @@ class JoinMiddleware:
                     with contextlib.ExitStack() as stack:
                         await self._serve_joined(scope, receive, send_and_record, stack)
             elif self._required.match(scope["path"], scope.get("root_path", "")):
-                refusal = RequiredPaths.REFUSAL
+                refusal = self._required.report_refusal()
                 await PlainTextResponse(refusal, 400, {REFUSAL_HEADER: refusal})(scope, receive, send)
             else:
                 current.set(of_call or current.get())  # the first includes the outer middleware
@@ -200,6 +200,7 @@ class JoinMiddleware:
     async def _serve_joined(self, scope: Scope, receive: Receive, send: Send, stack: contextlib.ExitStack) -> None:
         """`stack` ends after the response."""
         joined = JoinedRequest(self._client, self._keys, read_request(scope, b""), self._unseen_writes, self._is_strict)
+        is_required = self._required.match(scope["path"], scope.get("root_path", ""))
         messages: list[Message] = []
 
         async def keep(message: Message) -> None:
@@ -226,7 +227,8 @@ class JoinMiddleware:
                 raise
             start: Message = next((message for message in messages if "status" in message), {"status": 500})
             location = Headers(raw=list(start.get("headers", ()))).get("location", "")
-            await self._run(joined.finish(start["status"], location, getattr(scope.get("route"), "path", "")))
+            route = getattr(scope.get("route"), "path", "")
+            await self._run(joined.finish(start["status"], location, route, is_required))
         except Refused as refusal:
             if not joined.headers:  # the handler's own
                 raise

@@ -187,7 +187,7 @@ def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **option
     except DatabaseError:
         check_other_connection(wrapper.connection, wrapper.vendor, wrapper.settings_dict["NAME"], sql, None)
         if scope is not None:
-            record_effect(scope, Effect("failed statement", "", wrapper))
+            record_effect(scope, Effect("failed statement", "", wrapper, may_exist=is_insert(sql)))
         raise
     is_write = has_written(cursor.cursor, sql)
     check_other_connection(wrapper.connection, wrapper.vendor, wrapper.settings_dict["NAME"], sql, is_write)

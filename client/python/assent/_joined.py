@@ -47,6 +47,10 @@ NO_WRITE = (
     "the joined request {} has left no write after a caught error or a rollback, but reports success, so its caller "
     "commits: respond with an error status"
 )
+NO_CHANGE = (
+    "the joined request {} requires a transaction and reports success, but has changed no row in it, so its caller "
+    "commits alone: decline with an error status, and write only through the joined engines or aliases"
+)
 REPEATED = (
     "this request has been delivered before, so an HTTP client or proxy has probably retried it, as after a 503 or a "
     "timeout: turn that off, and repeat the caller's transaction instead"
@@ -121,6 +125,7 @@ class JoinedRequest:
                 tx._tables.policy = self._unseen_writes
                 tx._tables.check_listeners(one for member in tx._members for one in member.local.list_listeners())
                 tx._tables.add_unseen(self._request.headers.get(TABLES_HEADER))
+                tx._scope.has_declared_work = False  # the joins have used outside()
                 self._stack = stack.pop_all()
         except Exception as error:
             raise self._refuse("cannot join the transaction", error, 409) from error
@@ -137,19 +142,24 @@ class JoinedRequest:
             and any(one.kind in ("write", "step", "request") and not one.is_undone for one in scope.effects[-1])
         )
 
-    def _has_only_failed(self) -> bool:
+    def _check_work(self, route: str, is_required: bool) -> None:
+        """A lookup may be a POST, but its path has no reason to require a transaction."""
         assert self.tx is not None
-        scope = self.tx._scope
-        return (
-            self._request.method not in SAFE_METHODS
-            and any(
-                one.kind == "failed statement" or (one.kind == "write" and one.is_undone) for one in scope.effects[-1]
-            )
-            and not (scope.failure or has_work(scope))
-            and not any(member.local.has_called_routine for member in self.tx._members)
-        )
+        scope, members = self.tx._scope, [member.local for member in self.tx._members]
+        if self._request.method in SAFE_METHODS or scope.failure or has_work(scope):
+            return
+        if any(local.has_called_routine for local in members):
+            return
+        has_later_work = any(local.has_hooks() or local.before_commit for local in members)
+        if any(one.kind in ("failed statement", "write") for one in scope.effects[-1]):
+            message = NO_WRITE
+        elif is_required and not scope.has_declared_work and not has_later_work:
+            message = NO_CHANGE
+        else:
+            return
+        self.tx._tables.report(message.format(f"{self._request.method} {route}"), may_refuse=False)
 
-    async def finish(self, status: int, location: str, route: str) -> None:
+    async def finish(self, status: int, location: str, route: str, is_required: bool) -> None:
         """Vote for a successful response, and roll back for any other.  Raises Refused if the vote fails."""
         assert self.tx is not None
         if not 200 <= status < 300 and not self._has_redirected_after_work(status, location):
@@ -169,8 +179,8 @@ class JoinedRequest:
                 self.tx._fail(message)
             else:  # it may stand for work that was done before
                 warn_once(f"{message}, and the request may still commit: the strict setting makes this an error")
-        elif self._has_only_failed():
-            self.tx._tables.report(NO_WRITE.format(f"{self._request.method} {route}"), may_refuse=False)
+        else:
+            self._check_work(route, is_required)
         try:
             await self._stack.aclose()
         except Exception as error:

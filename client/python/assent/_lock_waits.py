@@ -20,7 +20,7 @@ from ._blocking import is_blocking, run
 from ._database import PostgreSql
 from ._foreign import query, read_error_code
 from ._local import Local
-from ._scope import Scope, log, outside
+from ._scope import Scope, current, log, outside
 from ._transport import Transport, quote
 
 FIRST_PAUSE_SECONDS = 0.2
@@ -187,6 +187,7 @@ class LockWatch:
             waiter.cancel(connection)
 
     async def _watch(self) -> None:
+        current.set(None)  # its outside() is no declaration of the handler
         pause = FIRST_PAUSE_SECONDS
         while not (self._has_ended.wait(pause) if is_blocking.get() else await asyncio.sleep(pause, False)):
             pause = min(1.5 * pause, PAUSE_SECONDS_MAX)

@@ -86,6 +86,14 @@ class RequiredPaths:
                 "list the paths that require a transaction, or give an empty list, in `required` or ASSENT_REQUIRED"
             )
 
+    def report_refusal(self) -> str:
+        """A client that is not intercepted may ignore the response.  Return its text."""
+        warn_once(
+            "a request without a transaction has been refused with 400, because its path requires one.  If its caller "
+            "ignores that, it commits alone: send the request in the block, through an intercepted client"
+        )
+        return self.REFUSAL
+
     def match(self, path: str, prefix: str) -> bool:
         """`path` is decoded.  It counts with and without the prefix under which the application is published."""
         forms = {path, path.removeprefix(prefix), prefix + path} if self._patterns else ()

@@ -19,7 +19,7 @@ from ._call import Call, make_scoped_key
 from ._database import Database
 from ._foreign import MySql, PostgreSql, read_error_code
 from ._rows import TRIED
-from ._scope import Block, Scope, current, warn_once
+from ._scope import Block, Scope, current, warn_once, warn_or_refuse
 from ._sql_text import strip_values
 
 Kind = Literal["step", "request"]
@@ -38,6 +38,10 @@ SETTING = "assent.marker"
 UNUSABLE_TABLE = (1142, 1146)  # of MySQL
 CALL_REMEDY = "only a rollback of the entire transaction undoes that: call it after the inner block has succeeded"
 WRITE_REMEDY = "a savepoint covers one database: set one in each, or declare the write with assent.outside()"
+CAUGHT = (
+    "a block has caught an error of {} and commits its work elsewhere, which may be half of a transfer: let the error "
+    "leave the block, or make an attempt that may fail in assent.outside()"
+)
 
 
 @dataclasses.dataclass(slots=True)
@@ -48,6 +52,7 @@ class Effect:
     description: str
     connection: object = None  # whose rollback undoes it: the framework's, if there is one
     is_undone: bool = False
+    may_exist: bool = False  # a failed insert, by which an application may only ask whether the row exists
     savepoint: str = ""  # the first that has rolled back around it
 
 
@@ -136,6 +141,20 @@ def has_work(block: Block) -> bool:
     )
 
 
+def check_caught_errors(block: Block) -> None:
+    """A caught error has cost one member a write, while the work on another, or of a step or request, stays."""
+    effects = block.effects[-1]
+    for markers in block.markers[-1] if any(effect.kind == "failed statement" for effect in effects) else ():
+        own = [effect for effect in effects if effect.connection is markers._owner]
+        failures = [effect for effect in own if effect.kind == "failed statement"]
+        has_undone_write = any(effect.kind == "write" and effect.is_undone for effect in own)
+        if any(has_undone_write or not failure.may_exist for failure in failures) and any(
+            one.kind in ("step", "request", "write") and not one.is_undone and one.connection is not markers._owner
+            for one in effects
+        ):
+            warn_or_refuse(block, CAUGHT.format(markers._name))
+
+
 def check_losses(block: Block) -> None:
     """Call it before the commit, and after `Markers.check()`."""
     for effect in block.effects[-1]:
@@ -143,6 +162,7 @@ def check_losses(block: Block) -> None:
             remedy = WRITE_REMEDY if effect.kind == "write" else CALL_REMEDY
             loss = f"{effect.savepoint} has rolled back, but {effect.description} has run inside it, and {remedy}"
             block.suspect(loss, is_certain=effect.kind == "step")
+    check_caught_errors(block)
     block.check_suspicions()
 
 

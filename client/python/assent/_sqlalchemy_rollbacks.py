@@ -13,7 +13,7 @@ from sqlalchemy import Connection, Engine, NestedTransaction, RootTransaction, e
 from sqlalchemy.engine import ExceptionContext
 from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
 
-from ._foreign import has_written
+from ._foreign import has_written, is_insert
 from ._handler import identify_caller
 from ._local import check_other_connection, enlisted, find_markers, follow_statement
 from ._savepoints import Effect, Span, find_scope, record_effect
@@ -298,7 +298,7 @@ def record_failure(context: ExceptionContext) -> None:
         driver, engine = connection.connection.driver_connection, connection.engine
         check_other_connection(driver, engine.dialect.name, engine.url.database, context.statement, None)
     if (scope := find_scope()) is not None and context.connection is not None:
-        record_effect(scope, Effect("failed statement", "", context.connection))
+        record_effect(scope, Effect("failed statement", "", context.connection, may_exist=is_insert(context.statement)))
 
 
 def run_rollback_hooks(connection: Connection, transaction: object) -> None:

@@ -283,15 +283,16 @@ class JoinMiddleware:
         return response
 
     def _serve(self, request: HttpRequest) -> Any:
+        is_required = self._required.match(request.path_info, request.META.get("SCRIPT_NAME", ""))
         if TRANSACTION_HEADER in request.headers:
-            return self._serve_joined(request)
-        if self._required.match(request.path_info, request.META.get("SCRIPT_NAME", "")):
-            response = _refuse(RequiredPaths.REFUSAL, 400)
+            return self._serve_joined(request, is_required)
+        if is_required:
+            response = _refuse(self._required.report_refusal(), 400)
             response[REFUSAL_HEADER] = RequiredPaths.REFUSAL
             return response
         return self._get_response(request)
 
-    def _serve_joined(self, request: HttpRequest) -> Any:
+    def _serve_joined(self, request: HttpRequest, is_required: bool) -> Any:
         joined = JoinedRequest(
             self._client, self._keys, _convert_request(request, b""), self._unseen_writes, self._is_strict
         )
@@ -305,7 +306,7 @@ class JoinMiddleware:
                 run(joined.roll_back(error))
                 raise
             route = f"/{getattr(request.resolver_match, 'route', '')}"
-            run(joined.finish(response.status_code, response.get("Location", ""), route))
+            run(joined.finish(response.status_code, response.get("Location", ""), route, is_required))
         except Refused as refusal:  # Django has turned those of the view into responses
             response = _refuse(str(refusal), refusal.status)
         for name, value in joined.headers.items():
