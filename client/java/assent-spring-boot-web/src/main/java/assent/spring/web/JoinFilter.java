@@ -16,7 +16,8 @@ import java.lang.System.Logger.Level;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
 import java.util.Objects;
-import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import org.springframework.core.Ordered;
 import org.springframework.web.filter.OncePerRequestFilter;
 
@@ -30,7 +31,7 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
     private final AssentPropagation propagation;
     private final SpringInternals.Hooks hooks;
     private final RequiredPaths required;
-    private final AtomicBoolean warned = new AtomicBoolean();
+    private final Set<String> warnedRoutes = ConcurrentHashMap.newKeySet();
 
     JoinFilter(AssentPropagation propagation, RequiredPaths required) {
         this.propagation = propagation;
@@ -50,13 +51,19 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
                 || findProvenVote(request) != null) {
             return false;
         }
-        if (propagation != null && required.isEmpty() && !AssentPropagation.isSafe(request.getMethod())
-                && !warned.getAndSet(true)) {
+        if (propagation != null && required.isEmpty() && !AssentPropagation.isSafe(request.getMethod())) {
+            request.setAttribute(JoinListener.AT_END, (Runnable) () -> warnOfRoute(request));
+        }
+        return true;
+    }
+
+    /** The route is known only after the handler has been chosen. */
+    private void warnOfRoute(HttpServletRequest request) {
+        if (warnedRoutes.add(String.valueOf(request.getAttribute(PATTERN)))) {
             LOG.log(Level.WARNING, "A request to {0} has no transaction, so its work commits by itself, even if its sender "
                     + "has one. List the paths that need a transaction in assent.propagation.required",
                     formatHeader(request.getRequestURI()));
         }
-        return true;
     }
 
     @Override

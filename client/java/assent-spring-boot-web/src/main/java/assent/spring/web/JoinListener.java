@@ -8,6 +8,9 @@ import jakarta.servlet.http.HttpServletRequest;
 
 /** Marks the thread before any filter runs, so that the writes of filters which precede {@link JoinFilter} are noticed. */
 final class JoinListener implements ServletRequestListener {
+    /** A request's attribute with a {@link Runnable} for its end. */
+    static final String AT_END = JoinListener.class.getName();
+
     @Override
     public void requestInitialized(ServletRequestEvent event) {
         CallThreads.setOutsideJoin(event.getServletRequest() instanceof HttpServletRequest request
@@ -17,5 +20,8 @@ final class JoinListener implements ServletRequestListener {
     @Override
     public void requestDestroyed(ServletRequestEvent event) {
         CallThreads.setOutsideJoin(false);
+        if (event.getServletRequest().getAttribute(AT_END) instanceof Runnable task) {
+            task.run();
+        }
     }
 }
