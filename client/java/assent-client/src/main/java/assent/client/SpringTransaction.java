@@ -2,6 +2,7 @@ package assent.client;
 
 import assent.client.internal.GuardBegin;
 import assent.client.internal.GuardScope;
+import assent.client.internal.HandlerWatch;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
 import java.sql.Connection;
@@ -17,6 +18,7 @@ import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
+import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ReflectionUtils;
 
@@ -33,6 +35,16 @@ final class SpringTransaction {
     }
 
     static <T> T run(DataSource given, LocalTransaction.Work<T> work) throws SQLException {
+        HandlerWatch watch = HandlerWatch.CURRENT.get();
+        watch.enterGuard();
+        try {
+            return runWatched(given, work, watch);
+        } finally {
+            watch.leaveGuard();
+        }
+    }
+
+    private static <T> T runWatched(DataSource given, LocalTransaction.Work<T> work, HandlerWatch watch) throws SQLException {
         DataSource source = given instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : given;
         PlatformTransactionManager manager = findManager(source);
         boolean enclosed = TransactionSynchronizationManager.isActualTransactionActive();
@@ -70,12 +82,31 @@ final class SpringTransaction {
             }
             throw e;
         }
+        watch.prepareCommit(status::flush);
+        commit(manager, status);
+        return result;
+    }
+
+    private static void commit(PlatformTransactionManager manager, TransactionStatus status) throws SQLException {
+        AtomicBoolean committed = new AtomicBoolean();
+        if (TransactionSynchronizationManager.isSynchronizationActive()) {
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void afterCompletion(int outcome) {
+                    committed.set(outcome == STATUS_COMMITTED);
+                }
+            });
+        }
         try {
             manager.commit(status);
         } catch (RuntimeException e) { // also a refusal by an after-commit callback, which comes too late
+            if (committed.get()) {
+                LOG.log(Level.ERROR, "An afterCommit callback has failed, but its effect and the guard rows have committed. A "
+                        + "repetition of the call skips the effect, so the work of this and later callbacks is lost. Do it by "
+                        + "hand, and send such work through the outbox", e);
+            }
             throw convert(e);
         }
-        return result;
     }
 
     private static TransactionStatus begin(PlatformTransactionManager manager) throws SQLException {

@@ -6,7 +6,7 @@ import java.util.Locale;
 public enum DoubtfulWork {
     /** A joined request writes, and has several local transactions. */
     LOCAL_TRANSACTIONS,
-    /** A joined request, a step, a callback or an effect of the guard writes outside its transaction. */
+    /** A joined request, a step, a callback, a guarded call or an AT branch writes outside its transaction. */
     SEPARATE_WRITES,
     /** A joined request writes in a service that has Spring's caches. */
     CACHES,
@@ -17,10 +17,13 @@ public enum DoubtfulWork {
     /** A read-only transaction drops the changes of its entities, although it writes or is asked to. */
     READ_ONLY,
     /** A transaction commits although a commit on one of its connections was refused. */
-    REFUSED_COMMITS;
+    REFUSED_COMMITS,
+    /** A guarded action or try uses the database, but changes no row. */
+    EMPTY_ACTIONS;
 
-    /** Its spelling in {@code assent.intended}. */
-    String formatName() {
-        return name().toLowerCase(Locale.ROOT).replace('_', '-');
+    /** Not part of the API. Adds how to declare it. */
+    public String explain(String reason) {
+        return reason + ". If the work is correct, add " + name().toLowerCase(Locale.ROOT).replace('_', '-')
+                + " to assent.intended";
     }
 }

@@ -239,7 +239,7 @@ final class UnseenWrites {
         if (policy == UnseenWritePolicy.ALLOW || intended.contains(kind)) {
             return;
         }
-        String message = reason + ". If the work is correct, add " + kind.formatName() + " to assent.intended";
+        String message = kind.explain(reason);
         if (jta.framework().refusesAllDoubts()) {
             AssentException refusal = refuse(message);
             if (jta.isActive()) { // the application may catch the exception

@@ -1,6 +1,7 @@
 package assent.spring;
 
 import assent.client.AssentClient;
+import assent.client.internal.HandlerWatch;
 import assent.jta.AssentJms;
 import assent.jta.AssentJta;
 import assent.jta.AssentMetrics;
@@ -71,6 +72,11 @@ public class AssentAutoConfiguration {
     @Bean
     static ForeignPools assentForeignPools(ListableBeanFactory beans, Environment environment) {
         return new ForeignPools(beans, AssentProperties.bind(environment));
+    }
+
+    @Bean
+    HandlerWatch.Factory assentHandlerWatches(ForeignPools pools) {
+        return pools.unguardedWrites();
     }
 
     /** An application that only uses the client keeps its own pool and transaction manager. */

@@ -6,6 +6,7 @@ import assent.jta.AssentJta;
 import assent.jta.internal.EscapeLog;
 import assent.jta.internal.Framework;
 import assent.jta.internal.WorkerWrites;
+import assent.jta.internal.WriteRule;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
@@ -36,6 +37,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     private final ListableBeanFactory beans;
     private final AssentProperties properties;
     private final WorkerWrites workerWrites;
+    private final UnguardedWrites unguardedWrites;
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
     private final Set<String> warnedOfQuery = ConcurrentHashMap.newKeySet();
     /** Null without JTA. */
@@ -53,12 +55,18 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         public WorkerWrites.Origin findCall(WorkerWrites.Origin otherwise) {
             return escapes != null && isInScope() ? Handover.find(isInJta() ? jta : null, escapes) : otherwise;
         }
+
+        @Override
+        public WriteRule findOwnRule() {
+            return unguardedWrites.findRule();
+        }
     }
 
     ForeignPools(ListableBeanFactory beans, AssentProperties properties) {
         this.beans = beans;
         this.properties = properties;
         this.workerWrites = new WorkerWrites(properties.writingThreads(), new Calls());
+        this.unguardedWrites = new UnguardedWrites(properties, this::fail);
     }
 
     @Override
@@ -135,7 +143,8 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         boolean outside = TransactionSynchronizationManager.isSynchronizationActive()
                 && (isInJta() || GuardScope.isOpen() && !isGeneratingId());
         boolean hasLocalManager = jta != null && jta.framework() instanceof SpringFramework spring && spring.hasLocalManager();
-        if (!outside && !hasLocalManager && !workerWrites.watchesThread() || connection.isWrapperFor(Framework.Tracked.class)) {
+        if (!outside && !hasLocalManager && !workerWrites.watchesThread() && !unguardedWrites.watchesThread()
+                || connection.isWrapperFor(Framework.Tracked.class)) {
             return connection;
         }
         return ForeignConnection.open(connection, this, name, outside);
@@ -161,6 +170,10 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
 
     WorkerWrites workerWrites() {
         return workerWrites;
+    }
+
+    UnguardedWrites unguardedWrites() {
+        return unguardedWrites;
     }
 
     Framework framework() {

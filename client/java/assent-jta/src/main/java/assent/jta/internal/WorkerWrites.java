@@ -144,6 +144,11 @@ public final class WorkerWrites {
         default Origin findCall(Origin otherwise) {
             return otherwise;
         }
+
+        /** The rule for its statement if it is no worker of another call, or null. */
+        default WriteRule findOwnRule() {
+            return null;
+        }
     }
 
     /** With {@code prefixes} of thread names, no other thread can write unless its work is known to be independent. */
@@ -181,7 +186,7 @@ public final class WorkerWrites {
         if (origin != null) {
             origin.noteStatement();
         }
-        return origin == INDEPENDENT ? null : new Rule(origin);
+        return origin == INDEPENDENT ? calls.findOwnRule() : new Rule(origin);
     }
 
     /** The thread is about to change data. */

@@ -4,7 +4,9 @@ import java.sql.SQLException;
 
 /** Not part of the API. What becomes of a write that the rollback of some transaction would not undo. */
 public interface WriteRule {
-    boolean refusesWrites();
+    default boolean refusesWrites() {
+        return false;
+    }
 
     /** If writes are not refused: whether the server is to say if a query has written, which costs round trips. */
     default boolean asksServer() {
@@ -12,10 +14,13 @@ public interface WriteRule {
     }
 
     /** Returns the error for the application. {@code cause} is the server's, or null. */
-    SQLException refuseWrite(SQLException cause);
+    default SQLException refuseWrite(SQLException cause) {
+        return cause;
+    }
 
     void noteWrite() throws SQLException;
 
     /** A query has run that may have written through a function. */
-    void noteUncheckedQuery();
+    default void noteUncheckedQuery() {
+    }
 }

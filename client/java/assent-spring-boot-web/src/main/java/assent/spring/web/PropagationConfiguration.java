@@ -117,7 +117,7 @@ public class PropagationConfiguration {
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnWebApplication(type = ConditionalOnWebApplication.Type.SERVLET)
     @ConditionalOnClass(name = "org.springframework.web.servlet.DispatcherServlet")
-    @Import(JoinedFlushInterceptor.class)
+    @Import({JoinedFlushInterceptor.class, ParticipantInterceptor.class})
     static class Mvc {
     }
 }

@@ -1,0 +1,24 @@
+package assent.client.internal;
+
+/** Not part of the API. Learns when the handler of a participant's call is within a Spring transaction of the guard. */
+public interface HandlerWatch {
+    HandlerWatch NONE = new HandlerWatch() { };
+    ThreadLocal<HandlerWatch> CURRENT = ThreadLocal.withInitial(() -> NONE);
+
+    /** The starter provides it as a bean. */
+    interface Factory {
+        /** {@code op} is the call's {@code Assent-Op}. */
+        HandlerWatch createWatch(String route, String op);
+    }
+
+    /** Throws to refuse the call. Otherwise {@link #leaveGuard} follows. */
+    default void enterGuard() {
+    }
+
+    /** The effect has returned. {@code flush} writes its pending changes. */
+    default void prepareCommit(Runnable flush) {
+    }
+
+    default void leaveGuard() {
+    }
+}

@@ -1,0 +1,221 @@
+package assent.steps;
+
+import static assent.steps.Service.POSTGRESQL;
+import static assent.steps.Service.openAccount;
+import static assent.steps.Service.readBalance;
+import static assent.steps.StepsTest.collectWarnings;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRED;
+import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
+
+import assent.client.Guard;
+import assent.steps.Shop.Code;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
+import jakarta.servlet.http.HttpServletRequest;
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpResponse;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.UUID;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.logging.Level;
+import java.util.logging.Logger;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.annotation.Bean;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.security.config.annotation.web.builders.HttpSecurity;
+import org.springframework.security.web.SecurityFilterChain;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionTemplate;
+import org.springframework.web.bind.annotation.ExceptionHandler;
+import org.springframework.web.bind.annotation.PathVariable;
+import org.springframework.web.bind.annotation.PostMapping;
+import org.springframework.web.bind.annotation.RestController;
+
+/** A handler with {@code Guard.handle} gets each call twice, on HikariCP and on a pool of assent. */
+class ParticipantTest {
+    private static final HttpClient HTTP = HttpClient.newHttpClient();
+
+    /** {@code balance} results unless it is refused, and {@code refusedBalance} otherwise. Without a text it is beyond doubt. */
+    private record Situation(String path, String op, String text, long balance, long refusedBalance) {
+    }
+
+    private static final List<Situation> SITUATIONS = List.of(
+            new Situation("before", "action", "before or after", 3, 1), // the first write precedes any evidence
+            new Situation("after", "action", "before or after", 3, 1),
+            new Situation("entityAfter", "try", "before or after", 3, 1),
+            new Situation("after", "compensate", "before or after", 2, 0),
+            new Situation("apart", "action", "writes outside", 1, 0),
+            new Situation("miss", "action", "changed no row", 0, 0),
+            new Situation("read", "try", "changed no row", 0, 0),
+            new Situation("lookup", "action", null, 1, 1),
+            new Situation("entity", "action", null, 1, 1),
+            new Situation("beforeCommit", "action", null, 1, 1),
+            new Situation("afterCommit", "action", null, 2, 2),
+            new Situation("nothing", "action", null, 0, 0),
+            new Situation("unguarded", "action", null, 2, 2));
+
+    @EnableAutoConfiguration
+    @RestController
+    static class Participant {
+        private final JdbcTemplate jdbc;
+        private final EntityManager entities;
+        private final PlatformTransactionManager manager;
+
+        Participant(JdbcTemplate jdbc, EntityManagerFactory unit, PlatformTransactionManager manager) throws SQLException {
+            this.jdbc = jdbc;
+            this.entities = SharedEntityManagerCreator.createSharedEntityManager(unit);
+            this.manager = manager;
+            Guard.unsigned(jdbc.getDataSource()).createTable();
+        }
+
+        @Bean
+        static SecurityFilterChain permitAll(HttpSecurity http) throws Exception {
+            return http.csrf(csrf -> csrf.disable()).build();
+        }
+
+        /** Warnings come once for each route. */
+        @PostMapping({"/action/{way:before}/{id}", "/action/{way:after}/{id}", "/action/{way}/{id}", "/compensate/{way}/{id}",
+            "/try/{way}/{id}"})
+        String handle(@PathVariable("way") String way, @PathVariable("id") int id, HttpServletRequest request) throws Exception {
+            Code write = () -> jdbc.update("update account set balance = balance + 1 where id = ?", id);
+            Code change = () -> entities.find(Shop.Account.class, id).balance++;
+            Code read = () -> jdbc.queryForList("select * from account where id = ?", id);
+            Code effect = switch (way) {
+                case "apart" -> () -> runMethod(PROPAGATION_REQUIRES_NEW, write);
+                case "miss" -> () -> jdbc.update("update account set balance = 0 where id = -1");
+                case "read" -> read;
+                case "entity" -> change;
+                case "beforeCommit" -> () -> register(read, write, () -> { });
+                case "afterCommit" -> () -> register(write, () -> { }, () -> runMethod(PROPAGATION_REQUIRES_NEW, write));
+                case "failedCallback" -> () -> register(write, () -> { }, () -> Integer.parseInt("lost"));
+                case "nothing" -> () -> { };
+                default -> write;
+            };
+            (way.equals("before") || way.equals("unguarded") ? write : read).run();
+            int status = way.equals("unguarded") ? 200 : Guard.unsigned(jdbc.getDataSource())
+                    .handle("POST", "/", request::getHeader, null, (connection, call) -> Shop.run(effect));
+            if (way.equals("entityAfter")) {
+                runMethod(PROPAGATION_REQUIRED, change);
+            }
+            (way.equals("after") ? write : read).run();
+            return "status " + status;
+        }
+
+        @ExceptionHandler
+        String describeFailure(Exception e) {
+            return Service.describe(e);
+        }
+
+        private void runMethod(int propagation, Code work) {
+            TransactionTemplate template = new TransactionTemplate(manager);
+            template.setPropagationBehavior(propagation);
+            template.executeWithoutResult(status -> Shop.run(work));
+        }
+
+        private static void register(Code now, Code beforeCommit, Code afterCommit) {
+            Shop.run(now);
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void beforeCommit(boolean readOnly) {
+                    Shop.run(beforeCommit);
+                }
+
+                @Override
+                public void afterCommit() {
+                    Shop.run(afterCommit);
+                }
+            });
+        }
+    }
+
+    @ParameterizedTest
+    @CsvSource({"false, true, ''", "true, false, ''", "false, all, ''", "true, all, ''",
+        "false, all, 'separate-writes,empty-actions'"})
+    void theRowsMatchTheSetting(boolean jta, String strict, String intended) throws Exception {
+        int port = Service.findFreePort();
+        openAccount(POSTGRESQL); // creates the table
+        String[] pool = jta ? new String[] {"assent.datasource-resource=bank-a", "assent.propagation.join=true",
+            "assent.propagation.key=" + Service.KEY} : new String[0];
+        try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Participant.class).properties(pool)
+                .properties("assent.nodes=" + Service.NODES, "server.port=" + port, "server.shutdown=immediate",
+                        "spring.datasource.url=" + POSTGRESQL, "assent.strict=" + strict, "assent.intended=" + intended).run()) {
+            if (jta) {
+                checkRoutesWithoutTransaction(port);
+            }
+            for (Situation situation : SITUATIONS) {
+                boolean doubtful = situation.text != null && intended.isEmpty();
+                check(port, situation, doubtful && strict.equals("all"), doubtful && !strict.equals("all"));
+            }
+            checkFailedCallback(port);
+        }
+    }
+
+    private static void check(int port, Situation situation, boolean refused, boolean warned) {
+        int account = openAccount(POSTGRESQL);
+        List<String> responses = new ArrayList<>();
+        List<String> warnings = new ArrayList<>();
+        warnings.addAll(collectWarnings("assent.jta", "This may be", () -> warnings.addAll(collectWarnings("assent.spring",
+                "This may be", () -> responses.addAll(callTwice(port, situation.op, situation.path, account))))));
+        String found = situation + ": " + responses + warnings;
+        assertTrue(responses.stream().allMatch(each -> each.contains(refused ? situation.text : "status 200")), found);
+        assertEquals(warned ? List.of(true) : List.of(),
+                warnings.stream().map(each -> each.contains("" + situation.text)).toList(), found);
+        assertEquals(refused ? situation.refusedBalance : situation.balance, readBalance(POSTGRESQL, account), found);
+    }
+
+    /** The warning may follow the response. */
+    private static void checkRoutesWithoutTransaction(int port) throws Exception {
+        List<String> paths = new CopyOnWriteArrayList<>();
+        Logger log = Logger.getLogger("assent.spring");
+        Level level = log.getLevel();
+        log.setLevel(Level.WARNING);
+        log.setFilter(entry -> !(entry.getMessage().startsWith("A request to") && paths.add("" + entry.getParameters()[0])));
+        try {
+            callTwice(port, "action", "nothing", 0);
+            callTwice(port, "try", "nothing", 0);
+            Service.await("a warning for each route", () -> paths.size() >= 2);
+        } finally {
+            log.setFilter(null);
+            log.setLevel(level);
+        }
+        assertEquals(List.of("/action/nothing/0", "/try/nothing/0"), paths.stream().sorted().toList());
+    }
+
+    private static void checkFailedCallback(int port) throws Exception {
+        int account = openAccount(POSTGRESQL);
+        List<String> errors = new CopyOnWriteArrayList<>();
+        Logger log = Logger.getLogger("assent.client");
+        Level level = log.getLevel();
+        log.setLevel(Level.SEVERE);
+        log.setFilter(entry -> !errors.add(entry.getMessage()));
+        try {
+            assertEquals("status 200", callTwice(port, "action", "failedCallback", account).get(1));
+        } finally {
+            log.setFilter(null);
+            log.setLevel(level);
+        }
+        assertEquals(List.of(true), errors.stream().map(each -> each.contains("skips the effect")).toList());
+        assertEquals(1, readBalance(POSTGRESQL, account));
+    }
+
+    private static List<String> callTwice(int port, String op, String path, int account) throws Exception {
+        HttpRequest request = HttpRequest.newBuilder(URI.create("http://127.0.0.1:" + port + "/" + op + "/" + path + "/"
+                + account)).headers("Assent-Xid", UUID.randomUUID().toString(), "Assent-Branch", "b", "Assent-Op", op)
+                .POST(HttpRequest.BodyPublishers.noBody()).build();
+        return List.of(HTTP.send(request, HttpResponse.BodyHandlers.ofString()).body(),
+                HTTP.send(request, HttpResponse.BodyHandlers.ofString()).body());
+    }
+}
