@@ -20,6 +20,7 @@ import assent.client.Guard;
 import assent.jta.DoubtfulWork;
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
+import com.fasterxml.jackson.databind.JsonNode;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.sql.Connection;
@@ -31,6 +32,7 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.FutureTask;
+import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.logging.Level;
 import java.util.logging.Logger;
@@ -272,6 +274,49 @@ class StrictTest {
         List<String> found = StepsTest.collectWarnings("assent.spring", "This may be", () ->
                 Service.awaitEnd(warning.run(false, () -> warning.stock.delegate(credit, read))));
         assertTrue(found.toString().contains("compensation has changed no row"), found::toString);
+    }
+
+    @Test
+    void aWriteThatNoAtBranchRecordsIsReported() {
+        Map.of("bank-a", POSTGRESQL, "bank-b", MARIADB).forEach((resource, database) -> {
+            Service.connect(database).batchUpdate("create table enrolled (id int primary key, n int)",
+                    "insert into enrolled values (1, 0)");
+            CLIENT.post("/resource/" + resource + "/at/enrol", Map.of("table", "enrolled"));
+        });
+        int account = openAccount(POSTGRESQL, MARIADB);
+        warning.jta.setIntendedWork(Set.of());
+        refusing.jta.setIntendedWork(Set.of());
+        assertRefused("an AT branch", () -> runAt(refusing, id -> execute(refusing, account, "b write")));
+        assertEquals(0, sumBalances(account));
+        assertWarns(warning, "an AT branch", () -> runAt(warning, id -> execute(warning, account, "b write")));
+        for (int propagation : List.of(PROPAGATION_REQUIRES_NEW, PROPAGATION_NOT_SUPPORTED)) {
+            assertWarns(warning, "an AT branch", () -> runAt(warning, id -> new UnseenWriteChecks(warning, warning)
+                    .runApart(propagation, () -> warning.jdbc().update("update account set balance = 0 where id = ?", account))));
+        }
+        assertWarns(warning, null, () -> runAt(warning, id -> execute(warning, account, "b read")));
+        JdbcTemplate second = new JdbcTemplate(warning.context.getBean("bank-b", DataSource.class));
+        assertWarns(warning, null, () -> runAt(warning, id -> {
+            second.update("call assent_at_begin(?, null, null)", id);
+            second.update("update enrolled set n = n + 1");
+            second.update("call assent_at_check('update enrolled set n = n + 1; commit')");
+        }));
+    }
+
+    /** Runs an AT branch at bank-a. {@code work} takes the id of the branch at bank-b. */
+    private static void runAt(Service service, Consumer<String> work) throws Exception {
+        String xid = UUID.randomUUID().toString();
+        JsonNode ids = CLIENT.post("/transaction/begin", Map.of("xid", xid, "mode", "AT", "branches", List.of(
+                Map.of("branch", "a", "resource", "bank-a"), Map.of("branch", "b", "resource", "bank-b")))).path("preparedIds");
+        try {
+            service.run(true, () -> {
+                service.jdbc().queryForList("select assent_at.begin(?)", ids.path("a").asText());
+                service.jdbc().update("update enrolled set n = n + 1");
+                work.accept(ids.path("b").asText());
+            });
+        } finally {
+            CLIENT.post("/transaction/rollback", Map.of("xid", xid));
+            Service.awaitEnd(xid);
+        }
     }
 
     @Test

@@ -60,6 +60,7 @@ final class Completion {
     private final long deadline;
     /** Null unless it is the transaction of a guard. */
     private final GuardedCall guarded;
+    private final AtCheck atCheck = new AtCheck();
     private final List<Branch> branches = new CopyOnWriteArrayList<>();
     private List<Branch> registered = List.of();
     private String incarnation = "";
@@ -364,6 +365,7 @@ final class Completion {
             Pool.Vote vote = branch.lease == null ? Pool.Vote.WROTE : branch.lease.vote(guard, xid, branch.id.bqual());
             (vote == Pool.Vote.WROTE ? writers : vote == Pool.Vote.READ ? readers : serializable).add(branch);
         }
+        atCheck.verify(jta, branches);
         if (writers.isEmpty() && !readers.isEmpty() && !spansServices()) { // so that an error of its commit is reported
             writers.add(readers.remove(0));
         }

@@ -32,7 +32,8 @@ final class Pool {
             + "and exists (select from pg_catalog.pg_foreign_table) then exists (select from pg_catalog.pg_locks "
             + "join pg_catalog.pg_foreign_table on ftrelid = relation where pid = pg_backend_pid() "
             + "and mode not in ('AccessShareLock', 'RowShareLock')) end";
-    private static final String SETTINGS = "select current_setting('search_path'), current_setting('role')";
+    private static final String SETTINGS = "select current_setting('search_path'), current_setting('role'), "
+            + "current_setting('assent_at.xid', true) <> ''";
     private static final String VOTE = SETTINGS + ", pg_current_xact_id_if_assigned()::text, "
             + "current_setting('transaction_isolation'), " + WROTE_FOREIGN + ", current_user, current_database()";
     /** Deferred constraints may wait for locks, which the timeout can end only before the commit. */
@@ -129,6 +130,7 @@ final class Pool {
         private Branch branch;
         private Savepoints savepoints;
         private String role;
+        private boolean votedAsAt;
         private String database;
         /** The application's statements have ended, and any further ones are this library's. */
         private boolean voting;
@@ -495,6 +497,19 @@ final class Pool {
             return evidence;
         }
 
+        /** PostgreSQL: whether the application has made it a branch in AT mode. */
+        boolean hasVotedAsAt() {
+            return votedAsAt;
+        }
+
+        /** The same for MariaDB and MySQL, at the cost of a round trip. The session may remember an earlier branch. */
+        boolean isMysqlAt() throws SQLException {
+            try (PreparedStatement statement = session.isMysql()
+                    ? session.driver.prepareStatement("select 1 from dual where @assent_at_xid is not null") : null) {
+                return statement != null && session.run(statement, statement::executeQuery).next();
+            }
+        }
+
         boolean readsLatest() {
             return transaction.readsLatest;
         }
@@ -555,17 +570,18 @@ final class Pool {
             ResultSet row = Fence.findRows(statement);
             row.next();
             session.recordSettings(row.getString(1), row.getString(2));
+            votedAsAt = row.getBoolean(3);
             return row;
         }
 
         private Vote readVote(PreparedStatement statement) throws SQLException {
             ResultSet row = runVote(statement);
-            role = row.getString(6);
-            database = row.getString(7);
-            if (row.getString(3) != null) {
-                evidence.put("transaction", row.getString(3));
-            } else if (!row.getBoolean(5)) {
-                return row.getString(4).equals("serializable") ? Vote.READ_SERIALIZABLE : Vote.READ;
+            role = row.getString(7);
+            database = row.getString(8);
+            if (row.getString(4) != null) {
+                evidence.put("transaction", row.getString(4));
+            } else if (!row.getBoolean(6)) {
+                return row.getString(5).equals("serializable") ? Vote.READ_SERIALIZABLE : Vote.READ;
             }
             return Vote.WROTE;
         }

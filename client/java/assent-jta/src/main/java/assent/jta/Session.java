@@ -3,6 +3,7 @@ package assent.jta;
 import static assent.jta.internal.Jdbc.LEADING;
 import static assent.jta.internal.Jdbc.createProxy;
 import static assent.jta.internal.Jdbc.forward;
+import static assent.jta.internal.Jdbc.startsWithWrite;
 
 import assent.client.internal.OwnSql;
 import assent.jta.internal.ServerWrites;
@@ -422,6 +423,9 @@ final class Session implements InvocationHandler {
             return branch.execute(text, statement, checked);
         }
         jta.unseenWrites().checkAlone(resource, this, text);
+        if (startsWithWrite(text)) {
+            AtCheck.noteAutoCommit();
+        }
         return checked.run();
     }
 
