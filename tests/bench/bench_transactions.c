@@ -1,12 +1,14 @@
 /* The CPU time that a follower's state machine and store spend on a transaction, without Raft.
  *
  * Sagas are those of `assent-bench steady --payload 512`, and TCCs those of `assent-bench txn`.  The first
- * half of a run fills the state.  In the second half, one transaction expires for each that begins.  Equal
+ * half of a run fills the state.  In the second half, one transaction expires for each that begins.  With
+ * an archive, an outage as long as the retention follows, and then the backlog shrinks and expires.  Equal
  * arguments give equal commands, so the final digest shows whether two builds store the same rows. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -14,6 +16,7 @@
 #include "common/codec/commands/admin.h"
 #include "common/codec/commands/transactions.h"
 #include "common/directory.h"
+#include "statemachine/archive.h"
 #include "statemachine/samples.h"
 #include "statemachine/statemachine.h"
 
@@ -22,13 +25,15 @@
 #define RETENTION_MS  600000
 #define START_US      INT64_C(1700000000000000)
 #define PAYLOAD_BYTES 512
-#define COMMANDS_MAX  (2 * GROUP + 1)
+#define COMMANDS_MAX  (2 * GROUP + 2)
+#define BATCH_GROUPS  30 /* entries between two reports of the archive */
 #define ID_BYTES      37
 #define MAP_BYTES     (UINT64_C(1) << 30) /* Valgrind refuses the default; sm_apply() ignores the limit */
 
 struct bench {
     struct sm *sm;
     bool is_saga;
+    uint64_t batch_records; /* that the archive takes at a time; 0: it is down, or there is none */
     uint64_t index, entry_us;
     uint32_t n;
     double loop_us; /* CPU time in sm_apply() */
@@ -147,11 +152,24 @@ static void apply_commands(struct bench *b)
         usleep(10000);
 }
 
+static void add_archive_report(struct bench *b)
+{
+    struct sm_archive archive;
+    (void)sm_archive_load(b->sm, &archive);
+    struct command_fields f = begin_command(b, COMMAND_ARCHIVE_ADVANCE, NULL, ARCHIVE_ADVANCE_POSITION + 1);
+    command_field_uint(&f, ARCHIVE_ADVANCE_STREAM, archive.stream);
+    command_field_uint(&f, ARCHIVE_ADVANCE_FIRST, archive.written);
+    command_field_uint(&f, ARCHIVE_ADVANCE_END, MIN(archive.next, archive.written + b->batch_records));
+    command_field_uint(&f, ARCHIVE_ADVANCE_POSITION, archive.written);
+}
+
 /* Group `g` begins, and two earlier groups each take their next step. */
 static void apply_entry(struct bench *b, uint64_t g)
 {
     char xid[ID_BYTES];
     const bool second = g >= LAG, third = g >= UINT64_C(2) * LAG;
+    if (b->batch_records > 0 && g % BATCH_GROUPS == 0)
+        add_archive_report(b);
     for (uint64_t i = g * GROUP; i < (g + 1) * GROUP; i++)
         add_begin(b, i);
     for (uint64_t i = 0; i < GROUP && second && !b->is_saga; i++)
@@ -182,6 +200,19 @@ static void configure_cluster(struct bench *b)
     apply_commands(b);
 }
 
+static void enable_archive(struct bench *b)
+{
+    static const char *const texts[] = {"history", "postgresql", "127.0.0.1:5432", "history", "assent"};
+    struct command_fields f = begin_command(b, COMMAND_RESOURCE_PUT, NULL, RESOURCE_PUT_USER + 1);
+    for (uint32_t field = RESOURCE_PUT_RESOURCE; field <= RESOURCE_PUT_USER; field++)
+        command_field_text(&f, field, bytes_of(texts[field]));
+    f = begin_command(b, COMMAND_ARCHIVE_PUT, NULL, ARCHIVE_PUT_KEEP_MS + 1);
+    command_field_text(&f, ARCHIVE_PUT_RESOURCE, bytes_of(texts[RESOURCE_PUT_RESOURCE]));
+    command_field_uint(&f, ARCHIVE_PUT_KEEP_MS, RETENTION_MS / 6);
+    apply_commands(b);
+    b->batch_records = UINT64_C(2) * GROUP * BATCH_GROUPS;
+}
+
 static void run_phase(struct bench *b, const char *name, uint64_t from, uint64_t groups)
 {
     const double others_us = read_cpu_us(CLOCK_PROCESS_CPUTIME_ID) - read_cpu_us(CLOCK_THREAD_CPUTIME_ID);
@@ -191,7 +222,7 @@ static void run_phase(struct bench *b, const char *name, uint64_t from, uint64_t
         apply_entry(b, g);
     const double background_us =
         read_cpu_us(CLOCK_PROCESS_CPUTIME_ID) - read_cpu_us(CLOCK_THREAD_CPUTIME_ID) - others_us;
-    printf("%-8s  apply %5.1f us  background %5.1f us  total %5.1f us\n", name, b->loop_us / n,
+    printf("%-11s  apply %5.1f us  background %5.1f us  total %5.1f us\n", name, b->loop_us / n,
            background_us / n, (b->loop_us + background_us) / n);
 }
 
@@ -206,11 +237,12 @@ int main(int argc, char **argv)
                                      .cluster_tag = 8,
                                      .memory_bytes = argc == 4 ? strtoull(argv[3], NULL, 10) << 20 : 0};
     if (groups < 1000 / GROUP || config.memory_bytes == 0 ||
-        (strcmp(argv[1], "saga") != 0 && strcmp(argv[1], "tcc") != 0)) {
-        fputs("usage: bench_transactions saga|tcc STORED STATE_MEMORY_MB\nSTORED: at least 1000\n", stderr);
+        (strcmp(argv[1], "saga") != 0 && strcmp(argv[1], "tcc") != 0 && strcmp(argv[1], "archive") != 0)) {
+        fputs("usage: bench_transactions saga|tcc|archive STORED STATE_MEMORY_MB\nSTORED: at least 1000\n",
+              stderr);
         return 2;
     }
-    b.is_saga = strcmp(argv[1], "saga") == 0;
+    b.is_saga = strcmp(argv[1], "tcc") != 0;
     if (mkdtemp(dir) == NULL) {
         perror(dir);
         return 1;
@@ -223,8 +255,18 @@ int main(int argc, char **argv)
         codec_writer_init(&b.writers[i]);
     b.entry_us = RETENTION_MS * UINT64_C(1000) / groups;
     configure_cluster(&b);
+    if (strcmp(argv[1], "archive") == 0)
+        enable_archive(&b);
     run_phase(&b, "growing", 0, groups);
     run_phase(&b, "expiring", groups, groups);
+    if (b.batch_records > 0) {
+        const uint64_t batch_records = b.batch_records;
+        b.batch_records = 0;
+        run_phase(&b, "outage", 2 * groups, groups);
+        b.batch_records = batch_records;
+        run_phase(&b, "catching up", 3 * groups, groups);
+        run_phase(&b, "afterwards", 4 * groups, groups);
+    }
     sm_metrics(b.sm, &metrics);
     printf("%" PRIu64 " refused, %" PRIu64 " timers fired, %" PRIu64 " MB of files, digest %016" PRIx64 "\n",
            metrics.refusals, metrics.timers_fired, metrics.store_bytes >> 20,
