@@ -267,8 +267,6 @@ void cache_set(struct cache *cache, unsigned keyspace, struct assent_bytes key, 
     }
     if (value != NULL && e->value == NULL && k->seeks != NULL)
         seeks_note_key(k->seeks, key);
-    else if (value == NULL && k->seeks != NULL)
-        seeks_note_deletion(k->seeks, key);
     cache->dirty_bytes -= measure_entry(e);
     value_drop(e->value);
     e->value = value;

@@ -82,8 +82,7 @@ struct cache_entry *cache_step_entry(struct cache_entry *entry, bool forward);
 struct cache_entry *cache_add_entry(struct cache *cache, struct assent_bytes key, struct value *value);
 
 /* cache_search.c */
-/* The key gets a value, or loses it. */
+/* The key gets a value. */
 void seeks_note_key(struct seeks *seeks, struct assent_bytes key);
-void seeks_note_deletion(struct seeks *seeks, struct assent_bytes key);
 
 #endif /* STATEMACHINE_CACHE_PRIVATE_H */

@@ -15,12 +15,12 @@
 
 /* No key has a value between `from` and `edge`.  A forward gap includes `from`; none includes `edge`.
  *
- * A key that is put into a gap becomes its edge, and the former edge becomes `beyond`: no key has a value
- * between these two either.  So a key that comes and goes at the front of a queue does not lose the gap. */
+ * A key that is put into a gap splits it.  A search asks RocksDB only for the keys before the next gap, and
+ * joins the two if there are none.  So keys that come and go among deleted ones do not lose the gap. */
 struct gap {
     bool forward, reused;
     uint64_t used_at;
-    struct full_key from, edge, beyond; /* `beyond` may be empty */
+    struct full_key from, edge;
 };
 
 struct cache_scan {
@@ -96,7 +96,8 @@ void cache_close_iterators(struct cache *cache)
 static bool prepare_scan(const struct cache *cache, struct cache_scan *scan, const struct range *r)
 {
     if (scan->iterator != NULL && scan->generation == cache->generation && scan->forward == r->forward &&
-        bytes_equal(view_key(&scan->lower), view_key(&r->lower)))
+        bytes_equal(view_key(&scan->lower), view_key(&r->lower)) &&
+        bytes_equal(view_key(&scan->upper), view_key(&r->upper)))
         return true;
     close_iterator(scan);
     scan->generation = cache->generation;
@@ -152,30 +153,6 @@ static struct cache_entry *merge_sources(struct cache *cache, struct cache_scan 
 
 /* ---- gaps ---- */
 
-void seeks_note_key(struct seeks *seeks, struct assent_bytes key)
-{
-    for (struct gap *g = seeks->gaps; g < seeks->gaps + seeks->gaps_n; g++) {
-        const int order = compare_along(key, view_key(&g->edge), g->forward);
-        if (order < 0 && is_ahead(key, view_key(&g->from), g->forward)) {
-            copy_key(&g->beyond, view_key(&g->edge));
-            copy_key(&g->edge, key);
-        } else if (order > 0 && g->beyond.size > 0 &&
-                   compare_along(key, view_key(&g->beyond), g->forward) < 0) {
-            copy_key(&g->beyond, key);
-        }
-    }
-}
-
-void seeks_note_deletion(struct seeks *seeks, struct assent_bytes key)
-{
-    for (struct gap *g = seeks->gaps; g < seeks->gaps + seeks->gaps_n; g++) {
-        if (g->beyond.size > 0 && bytes_equal(key, view_key(&g->edge))) {
-            copy_key(&g->edge, view_key(&g->beyond));
-            g->beyond.size = 0;
-        }
-    }
-}
-
 /* The gap that covers the start of the search and reaches farthest; NULL: none does. */
 static struct gap *find_gap(struct seeks *seeks, const struct range *r)
 {
@@ -191,6 +168,24 @@ static struct gap *find_gap(struct seeks *seeks, const struct range *r)
         best->used_at = ++seeks->clock;
     }
     return best;
+}
+
+/* The nearest one that begins within the rest of the search.  One that was never used again is not worth a
+ * new iterator. */
+static struct gap *find_next_gap(struct seeks *seeks, const struct range *r)
+{
+    struct gap *next = NULL;
+    struct assent_bytes end = view_key(r->forward ? &r->upper : &r->lower);
+    for (struct gap *g = seeks->gaps; g < seeks->gaps + seeks->gaps_n; g++) {
+        const struct assent_bytes from = view_key(&g->from);
+        if (g->reused && g->forward == r->forward &&
+            compare_along(from, view_key(&r->from), r->forward) > 0 &&
+            compare_along(from, end, r->forward) < 0) {
+            next = g;
+            end = from;
+        }
+    }
+    return next;
 }
 
 static void add_gap(struct seeks *seeks, struct assent_bytes from, struct assent_bytes edge, bool forward)
@@ -214,7 +209,24 @@ static void add_gap(struct seeks *seeks, struct assent_bytes from, struct assent
     g->used_at = ++seeks->clock;
     copy_key(&g->from, from);
     copy_key(&g->edge, edge);
-    g->beyond.size = 0;
+}
+
+void seeks_note_key(struct seeks *seeks, struct assent_bytes key)
+{
+    struct full_key from;
+    for (struct gap *g = seeks->gaps; g < seeks->gaps + seeks->gaps_n; g++) {
+        if (compare_along(key, view_key(&g->edge), g->forward) >= 0 ||
+            !is_ahead(key, view_key(&g->from), g->forward))
+            continue;
+        if (!g->reused) {
+            copy_key(&g->edge, key);
+            continue;
+        }
+        copy_key(&from, view_key(&g->from));
+        start_at(&g->from, key, g->forward, false);
+        g->used_at = ++seeks->clock;
+        add_gap(seeks, view_key(&from), key, g->forward);
+    }
 }
 
 /* ---- searches ---- */
@@ -242,27 +254,43 @@ static struct cache_scan *select_scan(struct seeks *seeks, const struct cache_se
     return *search->scan;
 }
 
-static struct cache_entry *search_range(struct cache *cache, struct keyspace *keyspace, struct range *r,
+static struct cache_entry *search_before_gap(struct cache *cache, struct cache_scan *scan, struct range r,
+                                             const struct gap *next)
+{
+    copy_key(r.forward ? &r.upper : &r.lower, view_key(&next->from));
+    return merge_sources(cache, scan, &r);
+}
+
+static struct cache_entry *search_range(struct cache *cache, struct seeks *seeks, struct range *r,
                                         const struct cache_search *search)
 {
     struct full_key from;
-    struct gap *gap = find_gap(keyspace->seeks, r);
-    if (gap != NULL) {
-        if (!is_in_range(r, view_key(&gap->edge)))
-            return NULL;
-        struct cache_entry *edge = cache_find_entry(cache, view_key(&gap->edge));
-        if (edge != NULL && edge->value != NULL)
-            return edge;
-        start_at(&r->from, view_key(&gap->edge), r->forward, true);
-    }
+    struct cache_entry *e;
+    struct gap *gap = find_gap(seeks, r);
     copy_key(&from, view_key(&r->from));
-    struct cache_entry *e = merge_sources(cache, select_scan(keyspace->seeks, search), r);
+    for (struct gap *next;; gap = next) {
+        if (gap != NULL) {
+            if (!is_in_range(r, view_key(&gap->edge)))
+                return NULL;
+            if ((e = cache_find_entry(cache, view_key(&gap->edge))) != NULL && e->value != NULL)
+                return e;
+            start_at(&r->from, view_key(&gap->edge), r->forward, true);
+        }
+        struct cache_scan *scan = select_scan(seeks, search);
+        next = find_next_gap(seeks, r);
+        e = next != NULL ? search_before_gap(cache, scan, *r, next) : merge_sources(cache, scan, r);
+        if (e != NULL || next == NULL)
+            break;
+        copy_key(&next->from, view_key(gap != NULL ? &gap->from : &from));
+        next->used_at = ++seeks->clock;
+        if (gap != NULL) /* it is now part of the next one */
+            gap->reused = false;
+    }
     const struct assent_bytes edge = e != NULL ? e->key : view_key(r->forward ? &r->upper : &r->lower);
-    assert(gap == NULL || gap->beyond.size == 0 || bytes_equal(edge, view_key(&gap->edge)));
     if (gap != NULL)
         copy_key(&gap->edge, edge);
     else if (search->scan == NULL || e == NULL)
-        add_gap(keyspace->seeks, view_key(&from), edge, r->forward);
+        add_gap(seeks, view_key(&from), edge, r->forward);
     return e;
 }
 
@@ -275,7 +303,7 @@ struct value *cache_find(struct cache *cache, unsigned keyspace, const struct ca
     struct keyspace *k = &cache->keyspaces[keyspace];
     if (k->seeks == NULL)
         k->seeks = store_require_memory(calloc(1, sizeof *k->seeks));
-    struct cache_entry *e = search_range(cache, k, &r, search);
+    struct cache_entry *e = search_range(cache, k->seeks, &r, search);
     if (e == NULL)
         return NULL;
     k->last = e;

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <cmocka.h>
+#include <rocksdb/c.h>
 
 #include "assent/error.h"
 #include "sm_harness.h"
@@ -17,6 +18,7 @@
 
 static struct {
     unsigned gets, seeks, writes[KEYSPACE_NR], unordered;
+    uint64_t skipped; /* deleted keys that seeks have passed */
     struct store_key sought, staged;
 } calls;
 
@@ -37,7 +39,13 @@ bool __wrap_rocks_seek(struct rocks_iterator *iterator, struct assent_bytes from
     calls.seeks++;
     key_init(&calls.sought);
     key_tail(&calls.sought, (struct assent_bytes){from.base + 1, from.size - 1});
-    return __real_rocks_seek(iterator, from, forward);
+    rocksdb_perfcontext_t *counters = rocksdb_perfcontext_create();
+    rocksdb_set_perf_level(rocksdb_enable_count);
+    rocksdb_perfcontext_reset(counters);
+    const bool found = __real_rocks_seek(iterator, from, forward);
+    calls.skipped += rocksdb_perfcontext_metric(counters, rocksdb_internal_delete_skipped_count);
+    rocksdb_perfcontext_destroy(counters);
+    return found;
 }
 
 void __wrap_rocks_stage(struct rocks *rocks, struct assent_bytes key, const struct value *value)
@@ -270,6 +278,43 @@ static void the_front_of_a_queue_is_found_without_passing_its_deleted_rows(void 
     }
 }
 
+/* As the timers of an archive's backlog, which are long overdue when they are set. */
+static void rows_that_are_put_among_deleted_ones_do_not_make_searches_pass_those_again(void **state)
+{
+    enum { ROWS = 2000, LATE = 3, ROUNDS = 50 };
+    struct store_key k;
+    struct store_cursor c;
+    struct assent_bytes key;
+    (void)state;
+    (void)count_lookups_of_puts(0, ROWS + 10);
+    reopen_store();
+    struct store_txn *txn = store_begin(store);
+    for (uint64_t i = 0; i < ROWS; i++)
+        assert_true(store_first(txn, STORE_AUDIT, &key, NULL) && store_del(txn, STORE_AUDIT, key));
+    assert_true(store_first(txn, STORE_AUDIT, &key, NULL));
+    store_commit(txn);
+    store_settle(store);
+    calls.skipped = 0;
+    for (uint64_t first = ROWS / 2; first < ROWS / 2 + ROUNDS * LATE; first += LATE) {
+        txn = store_begin(store);
+        store_cursor_open(&c, txn, STORE_AUDIT);
+        for (uint64_t i = first; i < first + LATE; i++) { /* a page is found by a seek */
+            assert_true(store_cursor_seek(&c, make_key(&k, i), &key, NULL));
+            assert_true(bytes_equal(key, make_key(&k, ROWS)));
+            store_insert(txn, STORE_AUDIT, make_key(&k, i), bytes_of(""));
+        }
+        store_cursor_close(&c);
+        for (uint64_t i = first; i <= first + LATE; i++) {
+            assert_true(store_first(txn, STORE_AUDIT, &key, NULL));
+            assert_true(bytes_equal(key, make_key(&k, i < first + LATE ? i : ROWS)));
+            assert_true(i == first + LATE || store_del(txn, STORE_AUDIT, key));
+        }
+        store_commit(txn);
+        store_settle(store);
+    }
+    assert_in_range(calls.skipped, 1, ROUNDS * LATE * 2);
+}
+
 static void change_rows(uint64_t rows, bool deletes)
 {
     struct store_key k;
@@ -323,6 +368,7 @@ int main(void)
         STORE_CASE(increasing_keys_need_no_lookup_until_they_reach_stored_ones),
         STORE_CASE(the_search_for_the_next_stored_key_gives_up_among_deleted_ones),
         STORE_CASE(the_front_of_a_queue_is_found_without_passing_its_deleted_rows),
+        STORE_CASE(rows_that_are_put_among_deleted_ones_do_not_make_searches_pass_those_again),
         STORE_CASE(deleted_rows_give_their_disk_space_back_without_further_writes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
