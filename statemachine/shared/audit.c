@@ -512,6 +512,18 @@ static void milestone(const struct apply *a, struct codec_writer *out, const cha
     happened(a, out, &r);
 }
 
+/* The store answers this search from memory, unlike one for the rows of a transaction. */
+static bool has_rows_since(struct store_txn *store, int64_t time_us)
+{
+    static const uint8_t prefix = AUDIT_KEY_ROW;
+    struct store_cursor cursor;
+    struct assent_bytes key, value;
+    store_cursor_open_prefix(&cursor, store, STORE_AUDIT, (struct assent_bytes){&prefix, 1});
+    const bool found = store_cursor_last(&cursor, &key, &value) && row_decode(value).time_us >= time_us;
+    store_cursor_close(&cursor);
+    return found;
+}
+
 void audit_timeline(struct apply *a, struct assent_bytes xid, int64_t created_us, int64_t decided_us,
                     int64_t finished_us)
 {
@@ -519,8 +531,9 @@ void audit_timeline(struct apply *a, struct assent_bytes xid, int64_t created_us
     struct row r;
     struct walk w;
     uint32_t n = 0;
+    const bool may_have_rows = has_rows_since(a->txn, created_us);
     walk_open(&w, a->txn, AUDIT_KEY_TXN, xid, NULL);
-    while (n < AUDIT_TIMELINE_ROWS && walk_next(&w, &at, &r) && r.time_us >= created_us)
+    while (may_have_rows && n < AUDIT_TIMELINE_ROWS && walk_next(&w, &at, &r) && r.time_us >= created_us)
         ats[n++] = at; /* older ones are of an earlier transaction with the same xid */
     store_cursor_close(&w.cursor);
     const struct {

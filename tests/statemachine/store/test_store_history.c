@@ -122,6 +122,22 @@ static void a_finished_transaction_costs_one_lookup_and_leaves_nothing_in_the_li
         assert_in_range(calls.writes[KEYSPACE_LIVE + t], 0, 5);
 }
 
+/* The archive shows every transaction, and so do clients that poll. */
+static void showing_a_transaction_does_not_search_for_audit_rows_if_all_are_older(void **state)
+{
+    enum { N = 50 };
+    char args[100];
+    struct sm_harness *h = *state;
+    configure_cluster(h, LEVEL_NEWEST);
+    run_transactions(h, 0, N);
+    calls.seeks = 0;
+    for (int i = 0; i < N; i++) {
+        snprintf(args, sizeof args, "{'xid':'%08x'}", scramble(i));
+        assert_int_equal(sm_ask(h, QUERY_TXN, args), ASSENT_OK);
+    }
+    assert_in_range(calls.seeks, 0, 2);
+}
+
 static void restart_state(struct sm_harness *h)
 {
     char path[300];
@@ -360,6 +376,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(
             a_finished_transaction_costs_one_lookup_and_leaves_nothing_in_the_live_state, sm_harness_setup,
             sm_harness_teardown),
+        cmocka_unit_test_setup_teardown(showing_a_transaction_does_not_search_for_audit_rows_if_all_are_older,
+                                        sm_harness_setup, sm_harness_teardown),
         cmocka_unit_test_setup_teardown(expiry_reads_no_index_rows_and_keeps_the_totals_right,
                                         sm_harness_setup, sm_harness_teardown),
         cmocka_unit_test_setup_teardown(the_dense_layout_waits_for_its_level_and_rows_of_both_layouts_expire,
