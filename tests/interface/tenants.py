@@ -191,6 +191,15 @@ def an_open_connection_loses_a_role_and_its_identity(world, protocol):
     expect(client.join(client.xid, "x"), "not known here", "was removed", *([CLOSED] if protocol is Seata else []))
 
 
+def an_open_connection_gains_a_role(world, protocol):
+    store_identity(world.main, "viewer")
+    client = protocol(world.main, STORED)
+    expect(client.join("same", "x"), "lacks the role client")
+    store_identity(world.main, "client")
+    expect(client.begin("raised-" + protocol.__name__))
+    expect(client.join(client.xid, "x"))
+
+
 # ---- limits
 
 
@@ -401,6 +410,7 @@ RULES = [
     (ciphertext_cannot_be_stored, PROTOCOLS),
     (ciphertext_in_a_query_is_not_decrypted, [Http, Native]),
     (an_open_connection_loses_a_role_and_its_identity, PROTOCOLS),
+    (an_open_connection_gains_a_role, PROTOCOLS),
     (requests_a_second_are_limited_for_each_identity, PROTOCOLS),
     (requests_in_progress_are_limited_for_each_identity, PROTOCOLS),
     (buffered_bytes_are_limited_for_each_identity, PROTOCOLS),

@@ -150,8 +150,10 @@ static bool register_write(struct seata_call *call, const struct seata_message *
     if (url_size == 0)
         return refuse(call, SEATA_FAILURE_BRANCH_REGISTER,
                       "its resource has no name, or one that is too long");
-    /* seata-go announces a resource over only one of its connections, which may be gone. */
-    const char *why = seata_add_manager(call->exchange->connection, m->resource);
+    /* seata-go announces a resource over only one of its connections, which may be gone.  Without the role
+     * for that, the command is refused like any other. */
+    struct seata_connection *c = call->exchange->connection;
+    const char *why = seata_may_manage(c) ? seata_add_manager(c, m->resource) : NULL;
     if (why != NULL)
         return refuse(call, SEATA_FAILURE_BRANCH_REGISTER, why);
     const struct assent_bytes where = {(const uint8_t *)url, url_size};

@@ -125,6 +125,8 @@ static inline struct assent_bytes seata_strip_port(struct assent_bytes address)
 void seata_register(struct seata_connection *c, int32_t id, const struct seata_message *m);
 /* NULL: `c` serves `resources` from now on.  Otherwise the reason why it may not. */
 const char *seata_add_manager(struct seata_connection *c, struct assent_bytes resources);
+/* Has its identity the role for that, at this moment? */
+bool seata_may_manage(struct seata_connection *c);
 
 /* ---- seata_registry.c ---- */
 
