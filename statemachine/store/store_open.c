@@ -26,8 +26,6 @@
 #define LARGE_SHARE 4
 /* Less wasted disk space than this share is not worth a compaction. */
 #define WASTE_SHARE 8
-/* With so many changed rows between two calls of store_maintain(), an ordinary compaction follows soon. */
-#define BUSY_CHANGES 1000
 /* Changes to the same few rows never fill a batch or a memtable.  These limits bound LMDB's dirty pages, and
  * the log that a start after a crash replays. */
 #define BATCH_CHANGES_MAX 50000
@@ -115,12 +113,10 @@ static uint64_t measure_rows(const struct store *s)
     return s->history.totals.bytes + live_measure_rows(s->live) + recent_measure_rows(s->recent);
 }
 
-/* Ordinary compactions follow writes, and deletions write little.  The amount deleted pays for this one.
- * A busy store tolerates what level 0 gathers between two ordinary compactions, or it would never stop. */
+/* Ordinary compactions follow writes, and deletions write little.  The amount deleted pays for this one. */
 static bool wastes_space(const struct store *s)
 {
-    const bool is_busy = s->changes - s->changes_maintained >= BUSY_CHANGES;
-    const uint64_t used = measure_rows(s), least = s->memory_bytes / (is_busy ? 1 : WASTE_SHARE);
+    const uint64_t used = measure_rows(s), least = s->memory_bytes / WASTE_SHARE;
     return s->history.totals.deleted_bytes >= MAX(least, used / 2) &&
            rocks_measure_files(s->rocks) >= 2 * used + least;
 }
@@ -139,7 +135,6 @@ void store_maintain(struct store *s)
         store_settle(s);
         rocks_start_flush(s->rocks);
     }
-    s->changes_maintained = s->changes;
 }
 
 struct store_space store_space(struct store_txn *txn)

@@ -43,7 +43,7 @@ struct store {
     struct store_txn view; /* of store_newest(): the writer, to be read only */
     bool writing;          /* between store_begin() and store_commit() */
     bool unsettled;        /* a transaction has begun since the last batch */
-    uint64_t changes, changes_settled, changes_flushed, changes_maintained;
+    uint64_t changes, changes_settled, changes_flushed;
     uint64_t commits_unsettled;
     /* Disk space that an image must leave free. */
     _Atomic uint64_t reserve_bytes;

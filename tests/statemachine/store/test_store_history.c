@@ -370,23 +370,6 @@ static void deleted_rows_give_their_disk_space_back_without_further_writes(void 
     assert_in_range(store_bytes(store), 0, full / 10);
 }
 
-/* With an archive, most bytes are deleted soon after they were written. */
-static void a_busy_store_leaves_a_little_waste_to_ordinary_compactions(void **state)
-{
-    (void)state;
-    enum { ROWS = 2000 };
-    memory_bytes = 8 << 20;
-    store_close(store, false);
-    store = open_at("a", &(bool){false});
-    change_rows(ROWS, false);
-    assert_int_equal(store_sync(store), ASSENT_OK);
-    change_rows(ROWS, true);
-    store_maintain(store);
-    assert_int_equal(store->compactions, 0);
-    store_maintain(store);
-    assert_int_not_equal(store->compactions, 0);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -405,7 +388,6 @@ int main(void)
         STORE_CASE(the_front_of_a_queue_is_found_without_passing_its_deleted_rows),
         STORE_CASE(rows_that_are_put_among_deleted_ones_do_not_make_searches_pass_those_again),
         STORE_CASE(deleted_rows_give_their_disk_space_back_without_further_writes),
-        STORE_CASE(a_busy_store_leaves_a_little_waste_to_ordinary_compactions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
