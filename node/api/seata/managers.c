@@ -208,6 +208,11 @@ static bool may_serve(struct seata_connection *c, bool any_ns, struct assent_byt
     return principal_role(&c->principal, any_ns ? REACH_ANY : REACH_NAMESPACE, ns) >= ROLE_CLIENT;
 }
 
+bool seata_may_manage(struct seata_connection *c)
+{
+    return may_serve(c, true, bytes_of(""));
+}
+
 /* How well a connection suits a branch: the order of managers.h, the best last. */
 enum { FIT_NOT, FIT_ANY_OF_AT, FIT_APPLICATION, FIT_SAME_MACHINE, FIT_SAME_CONNECTION };
 

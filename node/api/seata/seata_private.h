@@ -119,14 +119,15 @@ static inline struct assent_bytes seata_strip_port(struct assent_bytes address)
     return address;
 }
 
+/* Has its identity the role of a resource manager, at this moment?  (managers.c) */
+bool seata_may_manage(struct seata_connection *c);
+
 /* ---- seata_register.c ---- */
 
 /* Authenticate a transaction manager or resource manager, and answer it, maybe later.  Copies `m`. */
 void seata_register(struct seata_connection *c, int32_t id, const struct seata_message *m);
 /* NULL: `c` serves `resources` from now on.  Otherwise the reason why it may not. */
 const char *seata_add_manager(struct seata_connection *c, struct assent_bytes resources);
-/* Has its identity the role for that, at this moment? */
-bool seata_may_manage(struct seata_connection *c);
 
 /* ---- seata_registry.c ---- */
 

@@ -58,12 +58,6 @@ static void count_and_refuse_login(struct seata_connection *c, int32_t id, uint3
     refuse_login(c, id, type, why);
 }
 
-bool seata_may_manage(struct seata_connection *c)
-{
-    access_renew(c->seata->node->access, &c->principal);
-    return principal_role(&c->principal, REACH_ANY, bytes_of("")) >= ROLE_CLIENT;
-}
-
 const char *seata_add_manager(struct seata_connection *c, struct assent_bytes resources)
 {
     static const char no_role[] = "a resource manager needs the role client";
