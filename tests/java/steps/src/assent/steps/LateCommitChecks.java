@@ -187,7 +187,7 @@ record LateCommitChecks(Service s) {
 
     /** The work runs twice, and causes one warning with this text, or none. */
     static void assertWarns(Service service, String text, Code work) {
-        ((Set<?>) new DirectFieldAccessor(service.jta).getPropertyValue("unseenWrites.warned")).clear();
+        ((Set<?>) new DirectFieldAccessor(service.jta).getPropertyValue("unseenWrites.doubts.warned")).clear();
         List<String> warnings = collectWarnings("assent.jta", "This may be", () -> List.of(work, work).forEach(Shop::run));
         assertEquals(text == null ? List.of() : List.of(true), warnings.stream().map(w -> w.contains("" + text)).toList(),
                 warnings.toString());

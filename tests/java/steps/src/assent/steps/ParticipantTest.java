@@ -13,7 +13,10 @@ import assent.client.Guard;
 import assent.steps.Shop.Code;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
+import jakarta.servlet.http.HttpServlet;
 import jakarta.servlet.http.HttpServletRequest;
+import jakarta.servlet.http.HttpServletResponse;
+import java.io.IOException;
 import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
@@ -29,6 +32,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.boot.web.servlet.ServletRegistrationBean;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -50,6 +54,9 @@ class ParticipantTest {
 
     /** {@code balance} results unless it is refused, and {@code refusedBalance} otherwise. Without a text it is beyond doubt. */
     private record Situation(String path, String op, String text, long balance, long refusedBalance) {
+        boolean isRefusedByAll() {
+            return !path.startsWith("servlet") && !path.equals("functionBefore");
+        }
     }
 
     private static final List<Situation> SITUATIONS = List.of(
@@ -57,6 +64,10 @@ class ParticipantTest {
             new Situation("after", "action", "before or after", 3, 1),
             new Situation("entityAfter", "try", "before or after", 3, 1),
             new Situation("after", "compensate", "before or after", 2, 0),
+            new Situation("functionBefore", "action", "before or after", 3, 2),
+            new Situation("functionAfter", "action", "before or after", 3, 1),
+            new Situation("servletBefore", "action", "before or after", 3, 2),
+            new Situation("servlet", "action", null, 1, 1),
             new Situation("apart", "action", "writes outside", 1, 0),
             new Situation("miss", "action", "changed no row", 0, 0),
             new Situation("read", "try", "changed no row", 0, 0),
@@ -86,10 +97,26 @@ class ParticipantTest {
             return http.csrf(csrf -> csrf.disable()).build();
         }
 
+        @Bean
+        ServletRegistrationBean<HttpServlet> servlet() {
+            return new ServletRegistrationBean<>(new HttpServlet() {
+                @Override
+                protected void doPost(HttpServletRequest request, HttpServletResponse response) throws IOException {
+                    String[] path = request.getRequestURI().split("/");
+                    try {
+                        response.getWriter().write(handle(path[2], Integer.parseInt(path[3]), request));
+                    } catch (Exception e) {
+                        response.getWriter().write(describeFailure(e));
+                    }
+                }
+            }, "/action/servlet/*", "/action/servletBefore/*");
+        }
+
         /** Warnings come once for each route. */
         @PostMapping({"/action/{way:before}/{id}", "/action/{way:after}/{id}", "/action/{way}/{id}", "/compensate/{way}/{id}",
-            "/try/{way}/{id}"})
+            "/try/{way}/{id}", "/action/{way:functionBefore}/{id}", "/action/{way:functionAfter}/{id}"})
         String handle(@PathVariable("way") String way, @PathVariable("id") int id, HttpServletRequest request) throws Exception {
+            Code function = () -> jdbc.queryForList("select add_one(?)", id);
             Code write = () -> jdbc.update("update account set balance = balance + 1 where id = ?", id);
             Code change = () -> entities.find(Shop.Account.class, id).balance++;
             Code read = () -> jdbc.queryForList("select * from account where id = ?", id);
@@ -104,13 +131,13 @@ class ParticipantTest {
                 case "nothing" -> () -> { };
                 default -> write;
             };
-            (way.equals("before") || way.equals("unguarded") ? write : read).run();
+            (way.matches("before|servletBefore|unguarded") ? write : way.equals("functionBefore") ? function : read).run();
             int status = way.equals("unguarded") ? 200 : Guard.unsigned(jdbc.getDataSource())
                     .handle("POST", "/", request::getHeader, null, (connection, call) -> Shop.run(effect));
             if (way.equals("entityAfter")) {
                 runMethod(PROPAGATION_REQUIRED, change);
             }
-            (way.equals("after") ? write : read).run();
+            (way.equals("after") ? write : way.equals("functionAfter") ? function : read).run();
             return "status " + status;
         }
 
@@ -142,22 +169,24 @@ class ParticipantTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"false, true, ''", "true, false, ''", "false, all, ''", "true, all, ''",
-        "false, all, 'separate-writes,empty-actions'"})
-    void theRowsMatchTheSetting(boolean jta, String strict, String intended) throws Exception {
+    @CsvSource({"false, true,", "true, false,", "false, all,", "true, all,", "false, all, intended", "true, false, refused"})
+    void theRowsMatchTheSetting(boolean jta, String strict, String list) throws Exception {
         int port = Service.findFreePort();
         openAccount(POSTGRESQL); // creates the table
+        Service.connect(POSTGRESQL).execute(Service.ADD_ONE);
         String[] pool = jta ? new String[] {"assent.datasource-resource=bank-a", "assent.propagation.join=true",
             "assent.propagation.key=" + Service.KEY} : new String[0];
         try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Participant.class).properties(pool)
                 .properties("assent.nodes=" + Service.NODES, "server.port=" + port, "server.shutdown=immediate",
-                        "spring.datasource.url=" + POSTGRESQL, "assent.strict=" + strict, "assent.intended=" + intended).run()) {
+                        "spring.datasource.url=" + POSTGRESQL, "assent.strict=" + strict,
+                        list == null ? "assent.intended=" : "assent." + list + "=separate-writes,empty-actions").run()) {
             if (jta) {
                 checkRoutesWithoutTransaction(port);
             }
             for (Situation situation : SITUATIONS) {
-                boolean doubtful = situation.text != null && intended.isEmpty();
-                check(port, situation, doubtful && strict.equals("all"), doubtful && !strict.equals("all"));
+                boolean doubtful = situation.text != null && !"intended".equals(list);
+                boolean refuses = "refused".equals(list) || strict.equals("all") && situation.isRefusedByAll();
+                check(port, situation, doubtful && refuses, doubtful && !refuses);
             }
             checkFailedCallback(port);
         }

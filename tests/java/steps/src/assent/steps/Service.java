@@ -24,6 +24,8 @@ final class Service implements AutoCloseable {
     static final String POSTGRESQL = System.getenv("TEST_POSTGRESQL") + LOGIN;
     static final String MARIADB = System.getenv("TEST_MARIADB") + LOGIN;
     static final String KEY = "k".repeat(32);
+    static final String ADD_ONE = "create or replace function add_one(int) returns void language sql as "
+            + "'update account set balance = balance + 1 where id = $1'";
     static final AssentClient CLIENT = AssentClient.builder(NODES).build();
     private static final Map<String, JdbcTemplate> SESSIONS = new ConcurrentHashMap<>();
     private static final AtomicInteger ACCOUNTS = new AtomicInteger();
@@ -46,7 +48,7 @@ final class Service implements AutoCloseable {
                 "server.servlet.context-path=/shop", "server.shutdown=immediate", "spring.datasource.url=" + database,
                 "assent.steps.url=" + url, "assent.propagation.key=" + KEY, "assent.propagation.join=true",
                 "assent.propagation.required=/**", "assent.propagation.services=" + services,
-                "logging.level.assent.spring=off").properties(properties).run();
+                "assent.intended=failed-requests", "logging.level.assent.spring=off").properties(properties).run();
         this.stock = context.getBean(Shop.Stock.class);
         this.jta = context.getBean(AssentJta.class);
     }

@@ -11,6 +11,7 @@ import jakarta.persistence.Id;
 import jakarta.persistence.PersistenceContext;
 import jakarta.persistence.Table;
 import jakarta.servlet.Filter;
+import java.io.IOException;
 import java.math.BigDecimal;
 import java.sql.Timestamp;
 import java.time.OffsetDateTime;
@@ -202,6 +203,20 @@ class Shop {
             } else {
                 jdbc.update("update account set balance = balance + ? where id = ?", count, account);
             }
+        }
+
+        public void addAndFail(int account, long count, Way way) throws IOException {
+            add(account, count, way);
+            throw new IOException();
+        }
+
+        @Transactional(noRollbackFor = IOException.class)
+        public void addAndKeep(int account) throws IOException {
+            addAndFail(account, 1, Way.JDBC);
+        }
+
+        public void loadAndFail(int account) throws IOException {
+            throw new IOException("the balance is " + load(account).balance);
         }
 
         @SagaStep(name = "take", compensate = "give", formerNames = "remove")

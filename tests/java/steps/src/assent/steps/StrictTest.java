@@ -10,6 +10,7 @@ import static assent.steps.StepsTest.assertRefused;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assertions.fail;
 import static org.junit.jupiter.api.DynamicTest.dynamicTest;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_NOT_SUPPORTED;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRED;
@@ -23,6 +24,7 @@ import assent.steps.Shop.Way;
 import com.fasterxml.jackson.databind.JsonNode;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
+import java.io.IOException;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.EnumSet;
@@ -138,6 +140,49 @@ class StrictTest {
             describe("a read; a write; b read; b write", null),
             describe("a lock; b lock; a read; b read; b write", null));
 
+    /** Only {@code assent.refused} refuses these. Their actions begin the transaction themselves. */
+    private static final List<Situation> LISTED = List.of(
+            new Situation("an exception becomes 200", DoubtfulWork.FAILED_REQUESTS, "thrown java.lang.ArithmeticException", 2,
+                    (s, a) -> writeAndCall(s, a, () -> {
+                        execute(s, a, "b write");
+                        throw new ArithmeticException();
+                    })),
+            new Situation("a request only reads", DoubtfulWork.FAILED_REQUESTS, "changed no row", 1,
+                    (s, a) -> writeAndCall(s, a, () -> execute(s, a, "b read"))),
+            new Situation("a request misses its row", DoubtfulWork.FAILED_REQUESTS, "changed no row", 1,
+                    (s, a) -> writeAndCall(s, a, () -> execute(s, -1, "a write"))),
+            new Situation("a request does nothing", DoubtfulWork.FAILED_REQUESTS, "changed no row", 1,
+                    (s, a) -> writeAndCall(s, a, () -> { })),
+            new Situation("a request's function writes", null, null, 1, (s, a) -> s.run(true, () ->
+                    s.call(s, () -> s.jdbc().queryForList("select add_one(?)", a)))),
+            new Situation("a request changes an entity", null, null, 1,
+                    (s, a) -> s.run(true, () -> s.call(s, () -> s.stock.add(a, 1, Way.JPA)))),
+            new Situation("a request runs a step", null, null, -1,
+                    (s, a) -> s.run(true, () -> s.call(s, () -> s.stock.take(a, 1, Way.JDBC)))),
+            new Situation("a checked exception after SQL", DoubtfulWork.CHECKED_EXCEPTIONS, "addAndFail has thrown", 1,
+                    (s, a) -> catchChecked(() -> s.stock.addAndFail(a, 1, Way.JDBC))),
+            new Situation("a checked exception after JPA", DoubtfulWork.CHECKED_EXCEPTIONS, "addAndFail has thrown", 1,
+                    (s, a) -> catchChecked(() -> s.stock.addAndFail(a, 1, Way.JPA))),
+            new Situation("a checked exception after a query", null, null, 0,
+                    (s, a) -> catchChecked(() -> s.stock.loadAndFail(a))),
+            new Situation("noRollbackFor", null, null, 1, (s, a) -> catchChecked(() -> s.stock.addAndKeep(a))));
+
+    private static void writeAndCall(Service service, int account, Code handler) {
+        service.run(true, () -> {
+            service.call(service, handler);
+            execute(service, account, "a write");
+        });
+    }
+
+    private static void catchChecked(Code method) throws Exception {
+        try {
+            method.run();
+        } catch (IOException expected) {
+            return;
+        }
+        fail("the method has returned");
+    }
+
     private static Situation describe(String statements, String text) {
         return new Situation(statements, text == null ? null : DoubtfulWork.LOCKS, text,
                 statements.split("write|search", -1).length - 1, (s, a) -> execute(s, a, statements));
@@ -224,12 +269,35 @@ class StrictTest {
             assertRefused(situation.text, strictWork::run);
             assertEquals(0, sumBalances(account));
         }
-        refusing.jta.setIntendedWork(situation.kind == null ? Set.of() : EnumSet.of(situation.kind, DoubtfulWork.CACHES));
+        refusing.jta.setIntendedWork(situation.kind == null ? Set.of()
+                : EnumSet.of(situation.kind, DoubtfulWork.CACHES, DoubtfulWork.FAILED_REQUESTS));
         assertWarns(refusing, null, strictWork);
         warning.jta.setIntendedWork(others);
         assertWarns(warning, situation.text == null ? null : situation.text.replace(".?", "["),
                 () -> warning.run(true, () -> situation.action.run(warning, account)));
         assertEquals(4 * situation.sum, sumBalances(account));
+    }
+
+    @TestFactory
+    Stream<DynamicTest> theRowsMatchTheListOfRefusedWork() {
+        Service.connect(POSTGRESQL).execute(Service.ADD_ONE);
+        return LISTED.stream().map(situation -> dynamicTest(situation.name, () -> {
+            int account = openAccount(POSTGRESQL, MARIADB);
+            Code work = () -> situation.action.run(refusing, account);
+            refusing.jta.setIntendedWork(Set.of(DoubtfulWork.CACHES));
+            assertWarns(refusing, situation.text, work);
+            if (situation.kind != null) {
+                refusing.jta.doubtPolicy().setRefused(Set.of(situation.kind), true);
+                try {
+                    assertRefused(situation.text, work::run);
+                } finally {
+                    refusing.jta.doubtPolicy().setRefused(Set.of(), true);
+                }
+                refusing.jta.setIntendedWork(Set.of(DoubtfulWork.CACHES, situation.kind));
+            }
+            assertWarns(refusing, null, work);
+            assertEquals(4 * situation.sum, sumBalances(account));
+        }));
     }
 
     private static long sumBalances(int account) {
@@ -295,22 +363,35 @@ class StrictTest {
         }
         assertWarns(warning, null, () -> runAt(warning, id -> execute(warning, account, "b read")));
         JdbcTemplate second = new JdbcTemplate(warning.context.getBean("bank-b", DataSource.class));
-        assertWarns(warning, null, () -> runAt(warning, id -> {
+        Consumer<String> branch = id -> {
             second.update("call assent_at_begin(?, null, null)", id);
             second.update("update enrolled set n = n + 1");
             second.update("call assent_at_check('update enrolled set n = n + 1; commit')");
-        }));
+        };
+        assertWarns(warning, null, () -> runAt(warning, branch));
+        assertWarns(warning, null, () -> runAt(warning, false, branch));
+        assertWarns(warning, "an AT branch", () -> runAt(warning, false, branch.andThen(id ->
+                execute(warning, account, "a write"))));
+        assertWarns(warning, "an AT branch", () -> runAt(warning, false, branch.andThen(id ->
+                new UnseenWriteChecks(warning, warning).runApart(PROPAGATION_REQUIRES_NEW,
+                        () -> execute(warning, account, "b write")))));
     }
 
-    /** Runs an AT branch at bank-a. {@code work} takes the id of the branch at bank-b. */
     private static void runAt(Service service, Consumer<String> work) throws Exception {
+        runAt(service, true, work);
+    }
+
+    /** May run an AT branch at bank-a. {@code work} takes the id of the branch at bank-b. */
+    private static void runAt(Service service, boolean hasFirst, Consumer<String> work) throws Exception {
         String xid = UUID.randomUUID().toString();
         JsonNode ids = CLIENT.post("/transaction/begin", Map.of("xid", xid, "mode", "AT", "branches", List.of(
                 Map.of("branch", "a", "resource", "bank-a"), Map.of("branch", "b", "resource", "bank-b")))).path("preparedIds");
         try {
             service.run(true, () -> {
-                service.jdbc().queryForList("select assent_at.begin(?)", ids.path("a").asText());
-                service.jdbc().update("update enrolled set n = n + 1");
+                if (hasFirst) {
+                    service.jdbc().queryForList("select assent_at.begin(?)", ids.path("a").asText());
+                    service.jdbc().update("update enrolled set n = n + 1");
+                }
                 work.accept(ids.path("b").asText());
             });
         } finally {
@@ -351,5 +432,7 @@ class StrictTest {
     @Test
     void anUnknownValueIsRefused() {
         assertRefused("false, true or all", () -> start("everything").close());
+        assertRefused("locks is in both", () -> new Service(POSTGRESQL, new int[] {Service.findFreePort()},
+                "assent.intended=locks", "assent.refused=caches,locks").close());
     }
 }

@@ -3,6 +3,7 @@ package assent.jta;
 import assent.client.AssentClient;
 import assent.client.AssentException;
 import assent.client.internal.GuardBegin;
+import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.EscapeLog;
 import assent.jta.internal.Framework;
 import assent.jta.internal.OpenManagers;
@@ -197,12 +198,22 @@ public final class AssentJta
 
     /** Declares these kinds of work correct, and no others. They cause neither a warning nor a refusal. */
     public void setIntendedWork(Collection<DoubtfulWork> kinds) {
-        unseenWrites.setIntended(Set.copyOf(kinds));
+        unseenWrites.doubts.setIntended(kinds);
     }
 
     /** Not part of the API. Warns once of this work, or throws if it is to be refused. */
     public void reportDoubt(DoubtfulWork kind, String reason) {
         unseenWrites.warn(kind, reason);
+    }
+
+    /** Not part of the API. Like {@link #reportDoubt}, for a check that only {@code assent.refused} makes refuse. */
+    public void reportListedDoubt(DoubtfulWork kind, String reason) {
+        unseenWrites.warn(kind, DoubtPolicy.Refusal.IF_LISTED, reason);
+    }
+
+    /** Not part of the API; the starter calls it. */
+    public DoubtPolicy doubtPolicy() {
+        return unseenWrites.doubts;
     }
 
     /** Not part of the API. Whether the thread's transaction is that of a joined request, a step or the guard. */

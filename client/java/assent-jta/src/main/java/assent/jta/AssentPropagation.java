@@ -383,6 +383,28 @@ public final class AssentPropagation {
             jta.reportLateCommit(reason);
         }
 
+        /**
+         * Not part of the API. The response reports success, and its body may deny that. Throws if that is to be refused.
+         *
+         * @param exception the handler's, or null
+         * @param required whether its path requires a transaction, for which a lookup has no reason
+         */
+        public void checkSuccess(Exception exception, boolean required) {
+            if (safe || jta.activeTransaction() != transaction || transaction.delegate.getRollbackOnly()) {
+                return;
+            }
+            if (exception != null) {
+                jta.reportListedDoubt(DoubtfulWork.FAILED_REQUESTS, transaction.describeRequest() + " has thrown "
+                        + exception.getClass().getName() + ", but reports success, so its caller commits. Let the "
+                        + "@ExceptionHandler respond with an error status");
+            } else if (required && !transaction.hasCalledOthers && transaction.completion.branches().stream()
+                    .noneMatch(branch -> branch.lease == null || branch.lease.tables().mayHaveChangedRows())) {
+                jta.reportListedDoubt(DoubtfulWork.FAILED_REQUESTS, transaction.describeRequest() + " requires a transaction and "
+                        + "reports success, but has changed no row in it, so its caller commits alone. Decline with an error "
+                        + "status");
+            }
+        }
+
         /** Call it before {@link #rollBack} if the response is a 401 or a redirect. The same header may then come again. */
         public void decline() {
             if (transaction.completion.children().isEmpty()) {

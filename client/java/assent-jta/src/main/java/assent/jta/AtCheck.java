@@ -6,9 +6,11 @@ import java.util.concurrent.atomic.AtomicLong;
 
 /**
  * Finds the writes that no AT branch records, although a transaction of their thread is one. The application begins such a branch
- * in SQL, so only the vote of a PostgreSQL branch reveals it.
+ * in SQL. PostgreSQL reveals that at the vote, but a session of MariaDB or MySQL also remembers its earlier branches.
  */
 final class AtCheck {
+    private static final String REASON = "an AT branch writes in another database or transaction, as with REQUIRES_NEW. No "
+            + "rollback restores those rows. Begin an AT branch there too";
     /** How often a thread has written outside an AT branch. */
     private static final ThreadLocal<AtomicLong> WRITES = ThreadLocal.withInitial(AtomicLong::new);
 
@@ -22,15 +24,18 @@ final class AtCheck {
     /** Call it after the votes. It throws if a doubt is to be refused. */
     void verify(AssentJta jta, List<Branch> branches) throws SQLException {
         List<Pool.Lease> leases = branches.stream().map(branch -> branch.lease).filter(lease -> lease != null).toList();
-        boolean isAt = leases.stream().anyMatch(Pool.Lease::hasVotedAsAt);
+        boolean isConfirmed = leases.stream().anyMatch(Pool.Lease::hasVotedAsAt);
+        boolean isAt = isConfirmed || leases.stream().anyMatch(lease -> lease.tables().hasCalledAt());
         for (Pool.Lease lease : leases) {
-            if (lease.tables().hasChangedRows() && !lease.hasVotedAsAt() && !(isAt && lease.isMysqlAt())) {
+            if (lease.tables().hasChangedRows() && !lease.hasVotedAsAt() && !lease.tables().hasCalledAt()
+                    && !(isAt && lease.isMysqlAt())) {
                 writes.incrementAndGet();
             }
         }
-        if (isAt && writes.get() != writesAtBegin) {
-            jta.reportDoubt(DoubtfulWork.SEPARATE_WRITES, "an AT branch writes in another database or transaction, as with "
-                    + "REQUIRES_NEW. No rollback restores those rows. Begin an AT branch there too");
+        if (isConfirmed && writes.get() != writesAtBegin) {
+            jta.reportDoubt(DoubtfulWork.SEPARATE_WRITES, REASON);
+        } else if (isAt && writes.get() != writesAtBegin) {
+            jta.reportListedDoubt(DoubtfulWork.SEPARATE_WRITES, REASON);
         }
     }
 }

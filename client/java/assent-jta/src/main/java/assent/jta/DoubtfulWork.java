@@ -19,11 +19,19 @@ public enum DoubtfulWork {
     /** A transaction commits although a commit on one of its connections was refused. */
     REFUSED_COMMITS,
     /** A guarded action or try uses the database, but changes no row. */
-    EMPTY_ACTIONS;
+    EMPTY_ACTIONS,
+    /** A joined request responds with success after an exception, or without the change for which it needs a transaction. */
+    FAILED_REQUESTS,
+    /** A transactional method has changed data and ends with an exception for which Spring does not roll back. */
+    CHECKED_EXCEPTIONS;
+
+    /** Not part of the API. Its name in a property. */
+    public String formatName() {
+        return name().toLowerCase(Locale.ROOT).replace('_', '-');
+    }
 
     /** Not part of the API. Adds how to declare it. */
     public String explain(String reason) {
-        return reason + ". If the work is correct, add " + name().toLowerCase(Locale.ROOT).replace('_', '-')
-                + " to assent.intended";
+        return reason + ". If the work is correct, add " + formatName() + " to assent.intended";
     }
 }

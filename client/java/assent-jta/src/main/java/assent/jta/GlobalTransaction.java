@@ -113,6 +113,10 @@ final class GlobalTransaction implements Transaction {
         countedBoundary = boundaries;
     }
 
+    String describeRequest() {
+        return route == null ? "a joined request" : "the joined request " + route.get();
+    }
+
     /** The JDBC isolation level of its branches, or null for each database's default. */
     Integer isolation() {
         return isolation;

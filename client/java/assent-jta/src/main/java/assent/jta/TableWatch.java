@@ -40,6 +40,7 @@ final class TableWatch {
     private static final Pattern MYSQL_BRIEF_LOCKS = Pattern.compile("(?i)(for share|share mode)|\\bget_lock");
     private static final Pattern POSTGRESQL_BRIEF_LOCKS = Pattern.compile("(?i)advisory_unlock");
     private static final Pattern LOCAL_SETTING = Pattern.compile(Jdbc.LEADING + "(?:set\\s+local\\b|select.*set_config.*true)");
+    private static final Pattern BEGINS_AT = Pattern.compile("assent_at_(?:begin|enter)\\b", Pattern.CASE_INSENSITIVE);
     private static final String EXPLICIT_LOCKS = "select from pg_catalog.pg_locks where pid = pg_backend_pid() and (locktype = "
             + "'advisory' or mode in ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock') and locktype = 'relation') "
             + "and current_setting('transaction_read_only') = 'off'";
@@ -73,6 +74,8 @@ final class TableWatch {
     /** These are estimates from the statements and their results. */
     private boolean hasQueried;
     private boolean hasChangedRows;
+    private boolean hasMissedRows;
+    private boolean hasCalledAt;
     private boolean hasLocked;
     private boolean hasBriefLock;
     private boolean hasSharedLock;
@@ -108,6 +111,8 @@ final class TableWatch {
         firstQuery = hasQueried ? firstQuery : transaction.boundaries;
         hasQueried |= isQuery;
         hasChangedRows |= changes;
+        hasMissedRows |= !changes && transaction.completion.isNested() && Jdbc.startsWithWrite(sql);
+        hasCalledAt = hasCalledAt || session.isMysql() && sql != null && BEGINS_AT.matcher(sql).find();
         if (changes && transaction.completion.isNested()) {
             jta.framework().noteJoinedWrite();
         }
@@ -183,6 +188,16 @@ final class TableWatch {
 
     boolean hasChangedRows() {
         return hasChangedRows;
+    }
+
+    /** In a joined request. The server knows of a function's writes, but also counts a statement that has matched no row. */
+    boolean mayHaveChangedRows() {
+        return hasChangedRows || (!hasMissedRows || session.isExposed()) && !listWrites().isEmpty();
+    }
+
+    /** MariaDB and MySQL: whether a statement has named a procedure that begins an AT branch. */
+    boolean hasCalledAt() {
+        return hasCalledAt;
     }
 
     boolean hasLocked() {

@@ -3,6 +3,8 @@ package assent.jta;
 import assent.client.AssentException;
 import assent.client.internal.OwnSql;
 import assent.jta.AssentPropagation.UnseenWritePolicy;
+import assent.jta.internal.DoubtPolicy;
+import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.Jdbc;
 import java.lang.System.Logger.Level;
 import java.nio.charset.StandardCharsets;
@@ -35,6 +37,7 @@ final class UnseenWrites {
     private static final Pattern CHECKSUM = Pattern.compile("[0-9a-f]{8}|\\*");
     private static final Pattern WORD = Pattern.compile("[\\p{L}\\d_$]+");
 
+    final DoubtPolicy doubts = new DoubtPolicy(AssentJta.LOG);
     private final AssentJta jta;
     /** The joined request that this thread serves, even while its transaction is suspended. */
     private final ThreadLocal<GlobalTransaction> requests = new ThreadLocal<>();
@@ -45,14 +48,9 @@ final class UnseenWrites {
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
     private final List<BooleanSupplier> caches = new CopyOnWriteArrayList<>();
     private volatile UnseenWritePolicy policy = UnseenWritePolicy.WARN;
-    private volatile Set<DoubtfulWork> intended = Set.of();
 
     UnseenWrites(AssentJta jta) {
         this.jta = jta;
-    }
-
-    void setIntended(Set<DoubtfulWork> kinds) {
-        intended = kinds;
     }
 
     void setPolicy(UnseenWritePolicy chosen) {
@@ -223,7 +221,7 @@ final class UnseenWrites {
     void report(String reason) {
         String message = reason + DECLARATION;
         if (policy == UnseenWritePolicy.REFUSE || policy == UnseenWritePolicy.WARN && jta.framework().refusesAllDoubts()) {
-            throw refuse(message);
+            throw failRequest(new AssentException("CONFLICT", message, null));
         } else if (policy == UnseenWritePolicy.WARN && warned.add(message)) {
             AssentJta.LOG.log(Level.WARNING, "Set assent.propagation.unseen-writes=refuse to refuse this: {0}", message);
         }
@@ -231,28 +229,28 @@ final class UnseenWrites {
 
     /** Once for each route. */
     void warn(DoubtfulWork kind, GlobalTransaction request, String reason) {
-        warn(kind, (request.route == null ? "a joined request " : "the joined request " + request.route.get() + " ") + reason);
+        warn(kind, request.describeRequest() + " " + reason);
     }
 
-    /** Only {@code assent.strict=all} refuses, because programs that work with {@code REFUSE} may cause it. */
+    /** {@code REFUSE} does not refuse it, because programs that work with that policy may cause it. */
     void warn(DoubtfulWork kind, String reason) {
-        if (policy == UnseenWritePolicy.ALLOW || intended.contains(kind)) {
-            return;
-        }
-        String message = kind.explain(reason);
-        if (jta.framework().refusesAllDoubts()) {
-            AssentException refusal = refuse(message);
-            if (jta.isActive()) { // the application may catch the exception
-                jta.markForRollback(refusal);
-            }
-            throw refusal;
-        } else if (warned.add(message)) {
-            AssentJta.LOG.log(Level.WARNING, "This may be a mistake, which assent.strict=all refuses: {0}", message);
+        if (policy != UnseenWritePolicy.ALLOW) {
+            warn(kind, Refusal.BY_ALL, reason);
         }
     }
 
-    private AssentException refuse(String message) {
-        AssentException refusal = new AssentException("CONFLICT", message, null);
+    void warn(DoubtfulWork kind, Refusal refusal, String reason) {
+        try {
+            doubts.report(kind, refusal, reason);
+        } catch (AssentException e) {
+            if (jta.isActive()) { // the application may catch the exception
+                jta.markForRollback(e);
+            }
+            throw failRequest(e);
+        }
+    }
+
+    private AssentException failRequest(AssentException refusal) {
         if (requests.get() != null) { // its handler may hide the exception of work that has suspended it
             requests.get().markForRollback(refusal);
         }

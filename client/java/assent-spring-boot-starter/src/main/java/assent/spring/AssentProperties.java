@@ -2,6 +2,7 @@ package assent.spring;
 
 import assent.client.internal.Strictness;
 import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy;
 import assent.spring.steps.StepConfiguration.Steps;
 import assent.spring.web.PropagationConfiguration.Propagation;
 import java.time.Duration;
@@ -46,6 +47,7 @@ record AssentProperties(
         @DefaultValue("warn") Outbox.Unlocked outboxUnlocked,
         @DefaultValue("false") String strict,
         @DefaultValue List<DoubtfulWork> intended,
+        @DefaultValue List<DoubtfulWork> refused,
         boolean stickyRouting,
         @DefaultValue List<String> outsideDatasources,
         @DefaultValue List<String> writingThreads,
@@ -60,6 +62,17 @@ record AssentProperties(
 
     AssentProperties {
         strict = Strictness.parse(strict).name();
+        refused.stream().filter(intended::contains).findFirst().ifPresent(kind -> {
+            throw new IllegalArgumentException(kind.formatName() + " is in both assent.intended and assent.refused");
+        });
+    }
+
+    /** The application may have declared its intended work in Java. */
+    void configure(DoubtPolicy policy) {
+        policy.setRefused(refused, refusesAllDoubts());
+        if (!intended.isEmpty()) {
+            policy.setIntended(intended);
+        }
     }
 
     boolean isStrict() {

@@ -2,6 +2,7 @@ package assent.spring;
 
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
+import assent.spring.web.SpringInternals;
 import jakarta.transaction.NotSupportedException;
 import jakarta.transaction.RollbackException;
 import jakarta.transaction.SystemException;
@@ -11,6 +12,7 @@ import org.springframework.beans.factory.BeanFactoryAware;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.UnexpectedRollbackException;
+import org.springframework.transaction.interceptor.TransactionAttribute;
 import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.transaction.jta.JtaTransactionObject;
 import org.springframework.transaction.support.DefaultTransactionStatus;
@@ -60,6 +62,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         if (changed != null) {
             jta.putResource(ChangedSessions.class, changed);
         }
+        jta.putResource(TransactionDefinition.class, definition);
         if (definition.getIsolationLevel() != TransactionDefinition.ISOLATION_DEFAULT) {
             jta.setTransactionIsolation(definition.getIsolationLevel());
         }
@@ -110,6 +113,18 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
                 && !jta.getRollbackOnly() && (jta.hasEffects() || jta.getResource(WRITING_METHOD) != null)
                 && ChangedSessions.hasUnflushedChanges()) {
             reportDroppedChanges(jta, TransactionSynchronizationManager.getCurrentTransactionName());
+        } else if (status.isNewTransaction() && jta.isActive() && !jta.getRollbackOnly()
+                && jta.getResource(TransactionDefinition.class) instanceof TransactionAttribute method
+                && SpringInternals.commitsAfterException(method)) {
+            checkException(status, method.getName());
+        }
+    }
+
+    /** Seata, for one, rolls back after any exception. */
+    private void checkException(DefaultTransactionStatus status, String method) {
+        if (jta.hasEffects() || BootClasses.HAS_HIBERNATE && !status.isReadOnly() && ChangedSessions.hasChanges()) {
+            jta.reportListedDoubt(DoubtfulWork.CHECKED_EXCEPTIONS, method + " has thrown a checked exception, after which Spring "
+                    + "commits its work so far. Add rollbackFor or noRollbackFor to its @Transactional");
         }
     }
 

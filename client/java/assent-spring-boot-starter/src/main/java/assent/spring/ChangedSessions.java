@@ -53,6 +53,12 @@ record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Object[]> 
                 && session.getHibernateFlushMode() == FlushMode.MANUAL && isChanged(holder));
     }
 
+    /** Whether a session of the thread has changes that are not written yet. */
+    static boolean hasChanges() {
+        return TransactionSynchronizationManager.getResourceMap().values().stream().anyMatch(each ->
+                each instanceof EntityManagerHolder holder && holder.getEntityManager().isOpen() && isChanged(holder));
+    }
+
     /** Spring's exception for one of JPA or Hibernate, and otherwise null. */
     static RuntimeException translateFailure(Throwable failure) {
         return failure instanceof PersistenceException e ? new HibernateJpaDialect().translateExceptionIfPossible(e) : null;

@@ -49,9 +49,7 @@ final class TransactionManagerCheck implements SmartInitializingSingleton {
         jta.setFramework(new SpringFramework(jta, localManager, side, properties.stickyRouting(), properties.isStrict(),
                 properties.refusesAllDoubts(), beans.getBeanNamesForType(CacheManager.class, true, false).length > 0,
                 new MonitorCheck(MonitorCheck.CALLERS), beans.getBean(ForeignPools.class).workerWrites()));
-        if (!properties.intended().isEmpty()) {
-            jta.setIntendedWork(properties.intended());
-        }
+        properties.configure(jta.doubtPolicy());
         if (BootClasses.HAS_HIBERNATE && !properties.stickyRouting()) {
             RoutedEntities.install(jta, beans);
         }

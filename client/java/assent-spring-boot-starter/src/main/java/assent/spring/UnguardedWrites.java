@@ -1,35 +1,37 @@
 package assent.spring;
 
-import assent.client.AssentException;
 import assent.client.internal.GuardScope;
 import assent.client.internal.HandlerWatch;
 import assent.client.internal.OwnSql;
 import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy;
+import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.WriteRule;
-import java.lang.System.Logger.Level;
 import java.sql.SQLException;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
- * Compares a participant's writes with what its guard rows say, on any pool. It reads only the row counts of statements, so it
- * costs no round trip, and misses the write of a query's function.
+ * Compares a participant's writes with what its guard rows say, on any pool. It reads the row counts of statements. Only the
+ * server knows whether a query's function has written, so it is asked about a route's first queries outside the guard.
  */
 final class UnguardedWrites implements HandlerWatch.Factory {
-    private static final System.Logger LOG = System.getLogger("assent.spring");
+    private static final int CHECKED_QUERIES = 100;
 
-    private final AssentProperties properties;
+    private final DoubtPolicy doubts = new DoubtPolicy(System.getLogger("assent.spring"));
     /** Makes a JTA transaction rollback-only, because the application may catch a refusal. */
     private final Consumer<SQLException> failTransaction;
-    private final Set<String> warned = ConcurrentHashMap.newKeySet();
+    private final Map<String, AtomicLong> checkedQueries = new ConcurrentHashMap<>();
     /** The handlers that have written and then called the guard. Only the latter shows that the write is doubtful. */
     private final Set<String> earlyWriters = ConcurrentHashMap.newKeySet();
 
     UnguardedWrites(AssentProperties properties, Consumer<SQLException> failTransaction) {
-        this.properties = properties;
+        properties.configure(doubts);
         this.failTransaction = failTransaction;
     }
 
@@ -48,45 +50,43 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             return null;
         } else if (GuardScope.isSuspended()) {
             return new SeparateWrite("an effect of the guard writes outside its transaction, as with REQUIRES_NEW. That write "
-                    + "stays after a failure, and a retry repeats it. Write it in the same transaction");
+                    + "stays after a failure, and a retry repeats it. Write it in the same transaction", Refusal.BY_ALL, null);
         }
         return HandlerWatch.CURRENT.get() instanceof Handler handler ? handler.findRule() : null;
     }
 
-    private boolean refuses(DoubtfulWork kind) {
-        return properties.refusesAllDoubts() && !properties.intended().contains(kind);
-    }
-
-    private void report(DoubtfulWork kind, String reason) {
-        if (refuses(kind)) {
-            throw new AssentException("CONFLICT", kind.explain(reason), null);
-        } else if (!properties.intended().contains(kind) && warned.add(reason)) {
-            LOG.log(Level.WARNING, "This may be a mistake, which assent.strict=all refuses: {0}", kind.explain(reason));
-        }
-    }
-
     private final class SeparateWrite implements WriteRule {
         private final String reason;
+        private final Refusal refusal;
+        /** Null within an effect. */
+        private final Handler handler;
 
-        SeparateWrite(String reason) {
+        SeparateWrite(String reason, Refusal refusal, Handler handler) {
             this.reason = reason;
+            this.refusal = refusal;
+            this.handler = handler;
+        }
+
+        @Override
+        public boolean asksServer() {
+            return handler != null && handler.asksServer();
         }
 
         @Override
         public boolean refusesWrites() {
-            return refuses(DoubtfulWork.SEPARATE_WRITES);
+            return doubts.refuses(DoubtfulWork.SEPARATE_WRITES, refusal);
         }
 
         @Override
         public SQLException refuseWrite(SQLException cause) {
-            SQLException refusal = new SQLException(DoubtfulWork.SEPARATE_WRITES.explain(reason), "25000", cause);
-            failTransaction.accept(refusal);
-            return refusal;
+            SQLException error = new SQLException(DoubtfulWork.SEPARATE_WRITES.explain(reason), "25000", cause);
+            failTransaction.accept(error);
+            return error;
         }
 
         @Override
         public void noteWrite() {
-            report(DoubtfulWork.SEPARATE_WRITES, reason);
+            doubts.report(DoubtfulWork.SEPARATE_WRITES, refusal, reason);
         }
     }
 
@@ -94,22 +94,31 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     private final class Handler implements HandlerWatch, WriteRule, TransactionSynchronization {
         private final String name;
         private final String op;
+        /** Without a route, the name stands for all handlers. */
+        private final boolean hasRoute;
+        private final Refusal refusal;
         private int openGuards;
         private boolean hasLeftGuard;
         /** Whether the application has run a statement and has changed a row. Its first guard resets both. */
         private boolean hasRun;
         private boolean hasWritten;
+        /** Whether the server is asked about the running statement, and whether it has reported a write, or a lock. */
+        private boolean isAsking;
+        private boolean mayHaveWritten;
         private Runnable flush;
 
-        Handler(String name, String op) {
-            this.name = name;
+        Handler(String route, String op) {
+            this.hasRoute = route != null;
+            this.name = hasRoute ? route : "a servlet";
             this.op = op;
+            this.refusal = hasRoute ? Refusal.BY_ALL : Refusal.IF_LISTED;
         }
 
         WriteRule findRule() {
             hasRun = true;
+            isAsking = false;
             if (openGuards == 0 && (hasLeftGuard || earlyWriters.contains(name))) {
-                return new SeparateWrite(explainOutsideWrite());
+                return new SeparateWrite(explainOutsideWrite(), refusal, this);
             }
             return hasWritten ? null : this;
         }
@@ -120,16 +129,26 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         }
 
         @Override
+        public boolean asksServer() {
+            isAsking = openGuards == 0
+                    && checkedQueries.computeIfAbsent(name, same -> new AtomicLong()).incrementAndGet() <= CHECKED_QUERIES;
+            return isAsking;
+        }
+
+        @Override
         public void noteWrite() {
-            hasWritten = true;
+            mayHaveWritten = true;
+            hasWritten |= !isAsking;
         }
 
         @Override
         public void enterGuard() {
             if (openGuards == 0 && !hasLeftGuard) {
-                if (hasWritten) {
+                if (hasWritten && hasRoute) {
                     earlyWriters.add(name);
-                    report(DoubtfulWork.SEPARATE_WRITES, explainOutsideWrite());
+                }
+                if (mayHaveWritten) {
+                    doubts.report(DoubtfulWork.SEPARATE_WRITES, hasWritten ? refusal : Refusal.IF_LISTED, explainOutsideWrite());
                 }
                 hasRun = false;
                 hasWritten = false;
@@ -155,7 +174,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         /** JPA writes only within the commit. A warning can wait for that, but a refusal cannot. */
         @Override
         public void beforeCommit(boolean readOnly) {
-            if (refuses(DoubtfulWork.EMPTY_ACTIONS)) {
+            if (doubts.refuses(DoubtfulWork.EMPTY_ACTIONS, refusal)) {
                 flush.run();
                 checkChanges();
             }
@@ -168,7 +187,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
         private void checkChanges() {
             if (hasRun && !hasWritten) {
-                report(DoubtfulWork.EMPTY_ACTIONS, "the " + op + " at " + name + " has changed no row, unless a "
+                doubts.report(DoubtfulWork.EMPTY_ACTIONS, refusal, "the " + op + " at " + name + " has changed no row, unless a "
                         + "function has, but counts as done, so a rollback runs its compensation. Decline with Guard.Refusal");
             }
         }

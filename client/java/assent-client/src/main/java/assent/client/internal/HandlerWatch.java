@@ -7,7 +7,7 @@ public interface HandlerWatch {
 
     /** The starter provides it as a bean. */
     interface Factory {
-        /** {@code op} is the call's {@code Assent-Op}. */
+        /** {@code route} is null if it is unknown, and {@code op} is the call's {@code Assent-Op}. */
         HandlerWatch createWatch(String route, String op);
     }
 

@@ -124,7 +124,7 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
 
     private void handle(AssentPropagation.Joined joined, HttpServletRequest request, JoinedResponse response,
             FilterChain chain) throws ServletException, IOException, JoinException {
-        try (JoinedSynchronizations synchronizations = new JoinedSynchronizations(joined, hooks)) {
+        try (JoinedSynchronizations synchronizations = new JoinedSynchronizations(joined, hooks, required.matches(request))) {
             request.setAttribute(JoinedSynchronizations.ATTRIBUTE, synchronizations);
             chain.doFilter(new SynchronousRequest(request, joined), response);
             response.conclude(synchronizations);

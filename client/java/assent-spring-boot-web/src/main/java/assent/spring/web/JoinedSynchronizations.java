@@ -25,13 +25,16 @@ public final class JoinedSynchronizations implements AutoCloseable {
     private final AssentPropagation.Joined joined;
     private final SpringInternals.Hooks hooks;
     private final Set<TransactionSynchronization> triggered = Collections.newSetFromMap(new IdentityHashMap<>());
+    private final boolean isRequired;
+    private Exception handlerException;
     private RuntimeException failure;
     private boolean completing;
     private boolean voted;
 
-    JoinedSynchronizations(AssentPropagation.Joined joined, SpringInternals.Hooks hooks) {
+    JoinedSynchronizations(AssentPropagation.Joined joined, SpringInternals.Hooks hooks, boolean isRequired) {
         this.joined = joined;
         this.hooks = hooks;
+        this.isRequired = isRequired;
         TransactionSynchronizationManager.initSynchronization();
         TransactionSynchronizationManager.setActualTransactionActive(true);
         TransactionSynchronizationManager.bindResource(JoinedSynchronizations.class, this);
@@ -58,8 +61,19 @@ public final class JoinedSynchronizations implements AutoCloseable {
         }
     }
 
+    void noteException(Exception error) {
+        handlerException = error;
+    }
+
     void vote() throws JoinException {
         triggerBeforeCommit();
+        try {
+            if (failure == null) {
+                joined.checkSuccess(handlerException, isRequired);
+            }
+        } catch (AssentException e) {
+            failure = e;
+        }
         if (failure != null) {
             throw new JoinException(500, "cannot vote for the commit: " + (failure instanceof AssentException
                     ? failure.getMessage() : failure.getClass().getSimpleName() + "; see the log of the service"), failure);

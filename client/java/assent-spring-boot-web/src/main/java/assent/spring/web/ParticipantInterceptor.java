@@ -3,7 +3,6 @@ package assent.spring.web;
 import assent.client.internal.HandlerWatch;
 import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
-import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.core.Ordered;
 import org.springframework.web.servlet.AsyncHandlerInterceptor;
 import org.springframework.web.servlet.HandlerMapping;
@@ -13,10 +12,10 @@ import org.springframework.web.servlet.config.annotation.WebMvcConfigurer;
 
 /** Watches the handler of a participant's call. Filters and other interceptors, such as a session's, may write freely. */
 final class ParticipantInterceptor implements WebMvcConfigurer, AsyncHandlerInterceptor {
-    private final HandlerWatch.Factory watches;
+    private final ParticipantFilter filter;
 
-    ParticipantInterceptor(ObjectProvider<HandlerWatch.Factory> watches) {
-        this.watches = watches.getIfUnique(() -> (route, op) -> HandlerWatch.NONE);
+    ParticipantInterceptor(ParticipantFilter filter) {
+        this.filter = filter;
     }
 
     @Override
@@ -26,11 +25,7 @@ final class ParticipantInterceptor implements WebMvcConfigurer, AsyncHandlerInte
 
     @Override
     public boolean preHandle(HttpServletRequest request, HttpServletResponse response, Object handler) {
-        String op = request.getHeader("Assent-Op");
-        if (op != null && !op.equals("query")) {
-            HandlerWatch.CURRENT.set(watches.createWatch(
-                    String.valueOf(request.getAttribute(HandlerMapping.BEST_MATCHING_PATTERN_ATTRIBUTE)), op));
-        }
+        filter.watchCall(request, String.valueOf(request.getAttribute(HandlerMapping.BEST_MATCHING_PATTERN_ATTRIBUTE)));
         return true;
     }
 
@@ -41,11 +36,6 @@ final class ParticipantInterceptor implements WebMvcConfigurer, AsyncHandlerInte
 
     @Override
     public void afterCompletion(HttpServletRequest request, HttpServletResponse response, Object handler, Exception error) {
-        HandlerWatch.CURRENT.remove();
-    }
-
-    @Override
-    public void afterConcurrentHandlingStarted(HttpServletRequest request, HttpServletResponse response, Object handler) {
         HandlerWatch.CURRENT.remove();
     }
 }

@@ -86,6 +86,7 @@ public class PropagationConfiguration {
 
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnWebApplication(type = ConditionalOnWebApplication.Type.SERVLET)
+    @Import(ParticipantFilter.class)
     static class Joining {
         @Bean
         JoinFilter assentJoinFilter(ObjectProvider<AssentJta> jta, Environment environment) {
@@ -117,7 +118,7 @@ public class PropagationConfiguration {
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnWebApplication(type = ConditionalOnWebApplication.Type.SERVLET)
     @ConditionalOnClass(name = "org.springframework.web.servlet.DispatcherServlet")
-    @Import({JoinedFlushInterceptor.class, ParticipantInterceptor.class})
+    @Import({JoinedFlushInterceptor.class, ParticipantInterceptor.class, HandlerExceptions.class})
     static class Mvc {
     }
 }

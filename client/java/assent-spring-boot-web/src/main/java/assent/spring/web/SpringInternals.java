@@ -5,15 +5,19 @@ import java.util.regex.Pattern;
 import org.springframework.core.SpringVersion;
 import org.springframework.transaction.event.TransactionPhase;
 import org.springframework.transaction.event.TransactionalApplicationListener;
+import org.springframework.transaction.interceptor.RuleBasedTransactionAttribute;
+import org.springframework.transaction.interceptor.TransactionAttribute;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 
-/** Not part of the API. All that the starter assumes about Spring's private members, which it verifies at the start. */
+/** Not part of the API. All that the starter assumes about Spring's private members. It verifies the fields at the start. */
 public final class SpringInternals {
     private static final ClassLoader LOADER = SpringInternals.class.getClassLoader();
     private static final Pattern LIBRARIES =
             Pattern.compile("org\\.(?:springframework|mybatis)\\.|assent\\.(?:client|spring)\\.");
+    /** From here to the transaction interceptor, with one to spare for a manager that delegates. */
+    private static final int COMMIT_FRAMES = 6;
 
     /** The fields of Spring's synchronizations that say what they would do after a commit. {@code jms} is null without JMS. */
     public record Hooks(Field listener, Field jms) {
@@ -63,6 +67,13 @@ public final class SpringInternals {
     }
 
     private SpringInternals() {
+    }
+
+    /** Within a commit: whether the method has thrown an exception, and has no rule that asks for a commit after one. */
+    public static boolean commitsAfterException(TransactionAttribute method) {
+        return StackWalker.getInstance().walk(frames -> frames.limit(COMMIT_FRAMES)
+                .anyMatch(frame -> frame.getMethodName().equals("completeTransactionAfterThrowing")))
+                && !method.toString().contains("," + RuleBasedTransactionAttribute.PREFIX_COMMIT_RULE);
     }
 
     public static Field findField(String className, String name, Class<?> type) {

@@ -1,0 +1,47 @@
+package assent.jta.internal;
+
+import assent.client.AssentException;
+import assent.jta.DoubtfulWork;
+import java.lang.System.Logger.Level;
+import java.util.Collection;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+
+/** Not part of the API. Decides whether doubtful work passes, causes one warning or is refused. */
+public final class DoubtPolicy {
+    /** What makes a check refuse. The checks of {@code assent.strict=all} are fixed, because programs work with that setting. */
+    public enum Refusal { BY_ALL, IF_LISTED }
+
+    private final System.Logger log;
+    private final Set<String> warned = ConcurrentHashMap.newKeySet();
+    private volatile Set<DoubtfulWork> intended = Set.of();
+    private volatile Set<DoubtfulWork> refused = Set.of();
+    private volatile boolean refusesAll;
+
+    public DoubtPolicy(System.Logger log) {
+        this.log = log;
+    }
+
+    public void setIntended(Collection<DoubtfulWork> kinds) {
+        intended = Set.copyOf(kinds);
+    }
+
+    public void setRefused(Collection<DoubtfulWork> kinds, boolean all) {
+        refused = Set.copyOf(kinds);
+        refusesAll = all;
+    }
+
+    public boolean refuses(DoubtfulWork kind, Refusal refusal) {
+        return !intended.contains(kind) && (refused.contains(kind) || refusesAll && refusal == Refusal.BY_ALL);
+    }
+
+    /** Throws {@link AssentException} if the work is to be refused. */
+    public void report(DoubtfulWork kind, Refusal refusal, String reason) {
+        if (refuses(kind, refusal)) {
+            throw new AssentException("CONFLICT", kind.explain(reason), null);
+        } else if (!intended.contains(kind) && warned.add(reason)) {
+            log.log(Level.WARNING, "This may be a mistake, which " + (refusal == Refusal.BY_ALL ? "assent.strict=all"
+                    : "assent.refused=" + kind.formatName()) + " refuses: {0}", kind.explain(reason));
+        }
+    }
+}

@@ -1,0 +1,24 @@
+package assent.spring.web;
+
+import jakarta.servlet.http.HttpServletRequest;
+import jakarta.servlet.http.HttpServletResponse;
+import org.springframework.core.Ordered;
+import org.springframework.web.servlet.HandlerExceptionResolver;
+import org.springframework.web.servlet.ModelAndView;
+
+/** Records the exception of a joined request before the application's {@code @ExceptionHandler} turns it into a response. */
+final class HandlerExceptions implements HandlerExceptionResolver, Ordered {
+    @Override
+    public int getOrder() {
+        return HIGHEST_PRECEDENCE;
+    }
+
+    @Override
+    public ModelAndView resolveException(HttpServletRequest request, HttpServletResponse response, Object handler,
+            Exception error) {
+        if (request.getAttribute(JoinedSynchronizations.ATTRIBUTE) instanceof JoinedSynchronizations synchronizations) {
+            synchronizations.noteException(error);
+        }
+        return null;
+    }
+}

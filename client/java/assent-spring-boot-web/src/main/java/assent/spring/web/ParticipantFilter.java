@@ -1,0 +1,47 @@
+package assent.spring.web;
+
+import assent.client.internal.HandlerWatch;
+import jakarta.servlet.FilterChain;
+import jakarta.servlet.ServletException;
+import jakarta.servlet.http.HttpServletRequest;
+import jakarta.servlet.http.HttpServletResponse;
+import java.io.IOException;
+import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.core.Ordered;
+import org.springframework.web.filter.OncePerRequestFilter;
+
+/**
+ * Watches the servlet that gets a participant's call, such as Jersey's. Other filters, such as a session's, may write freely. In
+ * Spring MVC, {@link ParticipantInterceptor} replaces this watch with one that knows the route.
+ */
+final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
+    private final HandlerWatch.Factory watches;
+
+    ParticipantFilter(ObjectProvider<HandlerWatch.Factory> watches) {
+        this.watches = watches.getIfUnique(() -> (route, op) -> HandlerWatch.NONE);
+    }
+
+    @Override
+    public int getOrder() {
+        return LOWEST_PRECEDENCE;
+    }
+
+    /** {@code route} is null if it is unknown. */
+    void watchCall(HttpServletRequest request, String route) {
+        String op = request.getHeader("Assent-Op");
+        if (op != null && !op.equals("query")) {
+            HandlerWatch.CURRENT.set(watches.createWatch(route, op));
+        }
+    }
+
+    @Override
+    protected void doFilterInternal(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
+            throws ServletException, IOException {
+        watchCall(request, null);
+        try {
+            chain.doFilter(request, response);
+        } finally {
+            HandlerWatch.CURRENT.remove();
+        }
+    }
+}
