@@ -304,6 +304,34 @@ def test_a_write_beside_the_block_is_reported(participant, place, caplog):
             assert (participant.call(plan, "compensate"), participant.read_stored()) == (status, balance)
 
 
+@pytest.mark.parametrize("kind", FRAMEWORKS)
+@pytest.mark.parametrize("place", ["before", "after"])
+def test_the_write_of_a_function_beside_the_block_is_reported(participant, place, caplog):
+    async def plan(participant, handle, open_block):
+        async def query(sql):
+            if handle == "bank":
+                with django.db.connections[handle].cursor() as cursor:
+                    cursor.execute(sql)
+            else:
+                await resolve(handle.execute(sqlalchemy.text(sql)))
+                await resolve(handle.commit())
+
+        await query(sql if place == "before" else "select 1")
+        async with open_block():
+            pass
+        await query(sql if place == "after" else "select 1")
+        return 200, {}
+
+    body = "update account set balance = balance + 1 where id = k; "
+    participant.server.run("create or replace function add_one(k varchar(64)) returns int " + (
+        f"modifies sql data begin {body}return 1; end" if "mysql" in participant.driver else f"language sql as '{body}select 1'"))
+    for function, report, balance in ("length", "", 100), ("add_one", "logged", 101):
+        participant.begin()
+        sql = f"select {function}('{participant.account}')"
+        with stacks.expect_report(report, "before or after its guarded block", caplog):
+            assert (participant.call(plan, "compensate"), participant.read_stored()) == (200, balance)
+
+
 def create_fastapi_layers(serve, visit, monkeypatch):
     def depend():
         visit("dependency")

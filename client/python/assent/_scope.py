@@ -401,17 +401,19 @@ class View:
     """What the earlier calls of a handler or path have revealed."""
 
     refuses_all: bool = False  # the setting of its guard
+    checked_calls: int = 20  # that remain
 
 
 @functools.lru_cache(maxsize=1000)
 def get_view(path: object) -> View:
-    return View()
+    return View(checked_calls=0)  # a path may contain an id
 
 
 class HandlerScope(Scope):
     """Of all that runs for a participant's call before and after its guarded block, from the outermost middleware on.
 
-    Only strict="all" asks the server, which costs statements.  Otherwise the drivers' row counts reveal a write.
+    The drivers' row counts reveal most writes.  Asking the server, which also knows those of functions, costs
+    statements, so only strict="all" does that after a handler's first calls.
     """
 
     MESSAGE = (
@@ -426,9 +428,11 @@ class HandlerScope(Scope):
         self._views: list[View] = []
         self._has_block = False  # a handler without one may be idempotent in another way
         self._early_write = ""
+        self._asks_server = False
 
     def add_view(self, view: View) -> None:
         self._views.append(view)
+        self._asks_server, view.checked_calls = view.checked_calls > 0, max(0, view.checked_calls - 1)
         self.is_strict = self.refuses_all = self.refuses_all or view.refuses_all
 
     def note_block(self, refuses_all: bool) -> None:
@@ -441,10 +445,11 @@ class HandlerScope(Scope):
             warn_or_refuse(self if self._views else None, self.MESSAGE.format(self._early_write))
 
     def is_watching(self) -> bool:
-        return self.is_open and self.refuses_all
+        return self.is_open and (self.refuses_all or self._asks_server)
 
     def check_write(self, name: str) -> None:
-        warn_or_refuse(self, self.MESSAGE.format(name))
+        if self.refuses_all:
+            warn_or_refuse(self, self.MESSAGE.format(name))
 
     def record_write(self, name: str) -> None:
         if self._has_block:
