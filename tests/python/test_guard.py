@@ -321,3 +321,19 @@ def test_a_tombstone_that_the_block_rolls_back_is_no_success(sqlite):
     with contextlib.closing(sqlite.connect()) as connection:
         with pytest.raises(assent.Error, match="ended inside the block"), UNSIGNED.enter(connection, make_request("cancel", "x")):
             connection.rollback()
+
+
+def test_a_new_guard_row_locks_no_gap(mariadb):
+    """The row of a step within a step may belong there.  Ascending keys make some new rows the first of their page."""
+    guard = assent.Guard(key=None, table="paged")
+    with contextlib.closing(mariadb.connect()) as outer, contextlib.closing(mariadb.connect()) as inner:
+        guard.create_table(outer)
+        execute(inner, "set innodb_lock_wait_timeout = 0")
+        insert = "insert into paged (xid, branch, state, token) values (%s, 'b', 1, 0)"
+        for number in range(0, 600, 3):
+            execute(inner, insert, [f"{number:0120}"])
+            inner.commit()
+            with guard.enter(outer, make_request("action", f"{number + 2:0120}")):
+                execute(inner, insert, [f"{number + 1:0120}"])
+                inner.commit()
+    assert mariadb.run("select count(*) from paged where state = 1")[0][0] == 600

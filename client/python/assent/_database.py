@@ -100,6 +100,7 @@ class Database:
         "on conflict (xid, branch) do update set calls = b.calls + 1 returning state, token, calls"
     )
     HAS_RETURNING: ClassVar[bool] = True
+    row_count = 0  # of the library's last statement; known only without RETURNING
     HAS_SETTINGS: ClassVar[bool] = False  # which a rollback to a savepoint restores
     FOR_UPDATE: ClassVar[str] = " for update"
     NO_SNAPSHOT: ClassVar[str] = ""  # keeps a query from fixing the snapshot of the later statements
@@ -662,6 +663,7 @@ class MySql(Database):
         cursor = await resolve(self.connection.cursor())
         await resolve(cursor.execute(sql.replace("?", "{}").format(*literals)))
         rows = await resolve(cursor.fetchall()) if cursor.description else ()
+        self.row_count = cursor.rowcount
         await resolve(cursor.close())
         return [tuple(row.values()) if isinstance(row, dict) else row for row in rows]
 

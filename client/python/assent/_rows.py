@@ -75,12 +75,7 @@ class Rows:
 
     async def enter(self) -> str:
         """Lock and update the rows.  Return the verdict, or for a query COMMITTED or ABORTED."""
-        is_plain_confirm = self._first == UNBOUND and not self._has_scope
-        if (
-            is_plain_confirm
-            and self._database.HAS_RETURNING
-            and await self._replace_state(self._key, TRIED, -CONFIRMED)
-        ):
+        if self._first == UNBOUND and not self._has_scope and await self._replace_state(self._key, TRIED, -CONFIRMED):
             return "RUN"
         row = await self._lock_branch()
         if row is not None and -row.state in (TRIED, CONFIRMED, CANCELLED):
@@ -125,16 +120,9 @@ class Rows:
 
     async def finish(self) -> bool:
         """Record that the work has finished.  False: the rows of `enter()` have been rolled back."""
-        key = self._call.xid if self._is_shared else self._key
-        if self._state < 0 and self._database.HAS_RETURNING:
-            return await self._replace_state(key, self._state, -self._state)
-        found = await self._select(key)
-        if found is None or found[0] != self._state:
-            return False
-        if self._state < 0:
-            self._state = -self._state
-            await self._update(key, Row(self._state, found[1]))
-        return True
+        if self._state >= 0:
+            return await self.is_unchanged()
+        return await self._replace_state(self._call.xid if self._is_shared else self._key, self._state, -self._state)
 
     async def is_unchanged(self) -> bool:
         """Whether the rows of `enter()` have not been rolled back."""
@@ -143,11 +131,13 @@ class Rows:
 
     async def _replace_state(self, key: str, old: int, new: int) -> bool:
         """In one round trip.  False: the row does not have the state `old`."""
+        database = self._database
         sql = (
-            f"update {self._table} set state = ?, update_time = {self._database.NOW} "
-            "where xid = ? and branch = ? and state = ? returning state"
+            f"update {self._table} set state = ?, update_time = {database.NOW} "
+            f"where xid = ? and branch = ? and state = ?{' returning state' if database.HAS_RETURNING else ''}"
         )
-        if is_replaced := await self._database.execute(sql, new, key, self._call.branch, old) is not None:
+        found = await database.execute(sql, new, key, self._call.branch, old)
+        if is_replaced := found is not None or database.row_count == 1:
             self._state = new
         return is_replaced
 
@@ -197,7 +187,10 @@ class Rows:
     async def _insert_or_lock(self, key: str, row: Row) -> Row | None:
         """Return the row if it existed."""
         sql = self._database.UPSERT.format(table=self._table)
-        found = await self._database.execute(sql, key, self._call.branch, *row) or await self._select(key)
+        found = await self._database.execute(sql, key, self._call.branch, *row)
+        if found is None and self._database.row_count == 1:  # to read a new row that begins a page would lock a gap
+            return None
+        found = found or await self._select(key)
         assert found is not None
         state, token, calls = found
         return Row(state, token) if calls != 1 else None
