@@ -670,6 +670,25 @@ def test_a_step_cannot_change_an_argument_of_its_compensation(shop):
     assert assent.testing.check_steps(lambda: charge([10], [0]), shop.read) == 110  # no callback takes the fees
 
 
+@for_kinds(["fastapi-psycopg-postgresql"])
+def test_a_value_that_the_last_flush_generates_is_missed(shop, client, caplog):
+    def refund(session, ids: list[str], result):
+        finish(shop.add(session, -1))
+
+    @assent.Steps(shop.engine, url="http://127.0.0.1:1", key=KEY).saga_step(compensate=refund)
+    def charge(session, ids: list[str], generates: bool, returned: int | None):
+        finish(shop.add(session, 1))
+        sqlalchemy.event.listen(session, "after_flush", lambda *_: generates and ids.append("new"))
+        return returned
+
+    for generates, returned, message, report in [
+            (False, 1, "charge has", ""), (True, 1, "changed its argument ids", "logged"),
+            (False, None, "returned None", "logged")]:
+        with stacks.expect_report(report, message, caplog), client.transaction(strict="all"):
+            charge([], generates, returned)
+    assert shop.read() == 103
+
+
 @for_kinds(KINDS)
 def test_the_helper_needs_no_cluster(shop):
     def check():

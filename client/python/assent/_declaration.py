@@ -13,7 +13,7 @@ from typing import Any
 
 from . import _values
 from ._errors import Error
-from ._scope import current, warn_or_refuse
+from ._scope import current, warn_once, warn_or_refuse
 
 NAME = re.compile(r"[A-Za-z0-9._-]{1,100}")
 MARK = "_assent_step"  # the attribute of a decorated function that has its declaration
@@ -68,6 +68,9 @@ class Function:
     @functools.cached_property
     def result_type(self) -> Any:
         return self._resolve(self.signature.return_annotation)
+
+    def has_result_type(self) -> bool:
+        return self.signature.return_annotation is not EMPTY
 
     def may_return_none(self) -> bool:
         try:
@@ -147,19 +150,19 @@ class Declaration:
             for name, value in arguments.items()
         }
 
-    def check_unchanged(self, arguments: Mapping[str, object], stored: Mapping[str, Any]) -> None:
-        """The callbacks get the values that were stored before the step ran."""
+    def explain_change(self, arguments: Mapping[str, object], stored: Mapping[str, Any]) -> str:
+        """The callbacks get the values that were stored before the step ran.  Empty if they are still the same."""
         for name, value in arguments.items():
             if isinstance(value, _values.PLAIN) or not (kinds := self._list_types(name)):
                 continue
             with contextlib.suppress(_values.Mismatch):
                 if _values.store(value, kinds) == stored[name]:
                     continue
-            raise Error(
-                "INVALID",
+            return (
                 f"the step {self.name} has changed its argument {name}, but its callbacks would get the original: "
-                "change a copy, and return what they need as the result",
+                "change a copy, and return what they need as the result"
             )
+        return ""
 
     def store_result(self, result: object) -> Any:
         return self.store_value("its result", result, self._list_types(RESULT))
@@ -205,6 +208,11 @@ class Declaration:
             if result is None and function is self.function and not function.may_return_none():
                 message = f"{function.name} has returned None against its type, but counts as done: to fail, raise"
                 warn_or_refuse(current.get(), message)
+            elif result is None and function is self.function and self.keeps_result and not function.has_result_type():
+                warn_once(
+                    f"{function.name} has returned None, but a callback takes its result: flush before reading a "
+                    "generated id, or declare a return type that includes None"
+                )
             return
         raise Error("INVALID", f"{function.name} has returned {problem}")
 

@@ -128,7 +128,11 @@ class Execution:
     def check_outcome(self, result: object) -> None:
         """Call it when the step's function has returned."""
         self.declaration.check_outcome(self.declaration.function, result)
-        self.declaration.check_unchanged(self._arguments, self._payload["arguments"])
+        if change := self.explain_change():
+            raise Error("INVALID", change)
+
+    def explain_change(self) -> str:
+        return self.declaration.explain_change(self._arguments, self._payload["arguments"])
 
     def describe(self, branch: str) -> dict[str, Any]:
         """The fields of its registration."""
@@ -397,6 +401,8 @@ class Steps:
             return make_plain(step_scope.step)
 
         async def keep_result() -> None:
+            if change := execution.explain_change():  # by the flush, whose generated values a callback may not need
+                warn_once(change)
             if declaration.keeps_result:
                 execution.kept = {"value": declaration.store_result(work.result)}
             await tx._finish_step(execution)

@@ -218,5 +218,6 @@ def store(value: Any, kinds: collections.abc.Iterable[Any]) -> Any:
         if not is_same(value, loaded := load(data, kind)):
             given, found = describe_type(type(value)), describe_type(type(loaded))
             change = f"as {found}" if given != found else "with other members or types"
-            raise Mismatch(f"this {given} would come back {change}: declare its exact type")
+            remedy = "pass its id" if hasattr(value, "_sa_instance_state") else "declare its exact type"
+            raise Mismatch(f"this {given} would come back {change}: {remedy}")
     return data
