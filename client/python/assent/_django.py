@@ -67,7 +67,8 @@ class DjangoLocal(Local):
         if not self.handle.get_autocommit():
             raise ValueError(
                 f"the database {self.handle.alias!r} already has a transaction: leave atomic() first, or exempt "
-                "the view from ATOMIC_REQUESTS with @non_atomic_requests (a participant: @assent.django.participant)"
+                "the view from ATOMIC_REQUESTS with @non_atomic_requests (a participant: @assent.django.participant). "
+                "Django reads that mark only from a function, or from the dispatch() of a class"
             )
         await super().check_idle()
 

@@ -324,6 +324,8 @@ async def open_sqlalchemy(handle: Any) -> Local:
         raise TypeError("an asyncio connection needs AsyncClient or AsyncGuard")
     if handler := current_handler.get():
         await handler.commit_early(identify_database(bind.engine))
+    if target in blocks:
+        raise ValueError("the session is in a block already: for several databases, see assent.sqlalchemy.begin()")
     if target.in_transaction() or (isinstance(bind, Connection) and bind.in_transaction()):
         raise ValueError(HAS_TRANSACTION)
     if isinstance(target, Connection):  # one that was invalidated reconnects here
