@@ -414,12 +414,13 @@ def test_a_request_that_writes_is_one_local_transaction(caller, service, setting
     read, update = READ.format(caller.account), UPDATE.format(caller.account)
     has_snapshot = service.kind == "fastapi-pymysql"  # Django chooses READ COMMITTED
     for transactions, settings.policy, report in [
-            ([[read, update, read]], "refuse", ""), ([[read], [update]], "warn", "logged"), ([[update], [read]], "allow", ""),
-            ([[update], [read]], "refuse", "refused" if has_snapshot else "logged")]:
+            ([[read, update, read]], "refuse", ""), ([[read], [update]], "warn", "logged"), ([[read], [update]], "allow", ""),
+            ([[read], [update]], "refuse", "refused" if has_snapshot else "logged"),
+            ([[update], [read]], "warn", "logged" * has_snapshot)]:
         run_locally(service, *transactions)
         with expect_report(report, f"POST /hook {SEVERAL}", caplog), caller.client.transaction(wait=90):
             caller.http.post("/hook")
-    assert service.server.balance(caller.account) == 104 - has_snapshot
+    assert service.server.balance(caller.account) == 105 - has_snapshot
 
 
 @for_services("fastapi-psycopg", "fastapi-pymysql", "django-wsgi")
@@ -433,13 +434,13 @@ def test_statements_outside_a_session_or_atomic(caller, service, settings, no_at
                     handle.commit()
 
     service.then = work
-    for statements, report in ([READ, READ, UPDATE, "commit"], ""), ([UPDATE, "commit", READ], "logged"):
+    for statements, report in ([READ, READ, UPDATE, "commit"], ""), ([UPDATE, "commit", READ, UPDATE, "commit"], "logged"):
         with expect_report(report, SEVERAL, caplog), caller.client.transaction(wait=90):
             caller.http.post("/hook")
     if service.engine:
         service.engine.update_execution_options(isolation_level="AUTOCOMMIT")
         settings.policy = "refuse"
-        for statements, report in ([READ, UPDATE], ""), ([UPDATE, READ], "logged"):
+        for statements, report in ([READ, UPDATE], ""), ([UPDATE, READ], ""), ([UPDATE, READ, UPDATE], "logged"):
             with expect_report(report, SEVERAL, caplog), caller.client.transaction(wait=90):
                 caller.http.post("/hook")
 

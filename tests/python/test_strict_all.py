@@ -101,7 +101,7 @@ def test_the_rules_of_a_joined_request(caller, service, settings, no_atomic_requ
     service.server.run("create table if not exists seen_key (id varchar(64) primary key)")
     service.server.run(existing := add_key())
     rules = [
-        ("several local transactions", True, lambda: (write(), run_local(service, READ.format(caller.account)))),
+        ("several local transactions", True, lambda: (run_local(service, READ.format(caller.account), "select 1"), write())),
         ("is used beside a transaction", False, lambda: (write(), run_beside(service, is_declared, "select 1"))),
         ("depends on the table seen_key", False, lambda: (run_beside(service, is_declared, existing), write())),
         ("depends on the table seen_key", False,
@@ -204,7 +204,7 @@ def test_a_commit_after_a_caught_error_in_one_of_two_databases(client, bank, sta
 
 
 @for_services("django-wsgi")
-def test_a_hook_cannot_write(caller, service, settings, caplog):
+def test_a_hook_after_the_commit_is_not_refused(caller, service, settings, caplog):
     settings.strict, name = "all", secrets.token_hex(8)
     accounts = DjangoAccount.objects.using("joined")
     service.then = lambda alias: transaction.on_commit(lambda: accounts.create(id=name, balance=0), alias)
@@ -212,7 +212,19 @@ def test_a_hook_cannot_write(caller, service, settings, caplog):
         with caller.client.transaction(wait=90):
             caller.http.post("/hook")
         until(lambda: all(thread.name != "assent-hooks" for thread in threading.enumerate()), "the hooks have ended")
-    assert not service.server.run("select 1 from account where id = %s", [name])
+    assert service.server.run("select 1 from account where id = %s", [name])
+
+
+@for_services("django-wsgi", "fastapi-psycopg")
+def test_queries_may_follow_the_last_write(caller, service, settings, no_atomic_requests, caplog):
+    def write_and_read(_):
+        run_local(service, UPDATE.format(caller.account))
+        run_local(service, READ.format(caller.account))
+
+    settings.strict, service.then = "all", write_and_read
+    with expect_report("", "several local transactions", caplog), caller.client.transaction(wait=90):
+        caller.http.post("/hook")
+    assert service.server.balance(caller.account) == 101
 
 
 @pytest.mark.parametrize("strict", [True, "all"])

@@ -167,8 +167,8 @@ class JoinedRequest:
             return
         for _, resource, local in self.tx._members:
             shares_snapshot = local.transactions > 1 and local.has_snapshot()
-            is_divided = local.transactions + local.count_early_hooks() > 1
-            if shares_snapshot or (is_divided and (local.has_written or local.has_hooks())):
+            transactions = local.transactions if local.has_hooks() else local.writing_transactions
+            if shares_snapshot or transactions + local.count_early_hooks() > 1:
                 message = SEVERAL.format(f"{self._request.method} {route}", resource)
                 self.tx._tables.report(message, may_refuse=shares_snapshot and not local.is_autocommit)
         if status == 302:

@@ -56,6 +56,8 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
         # A first query that commits by itself, such as that for the user, leaves nothing behind but a snapshot.
         if not commands and local.is_between_transactions():
             local.transactions += bool(local.has_written or local.transactions or local.has_snapshot())
+        if is_write or local.has_called_routine:  # a function's settings also affect later queries
+            local.writing_transactions = local.transactions
         if local.written_tables is not None and (found := WRITE.match(str(sql).lstrip()[:200].lower())):
             local.written_tables[found[1]] = local.written_tables.get(found[1]) or found[0].startswith("update")
     if commands:
@@ -87,6 +89,7 @@ class Local:
         self.settings: LocalSettings | None = None  # of a joined request
         self.has_called_routine = self.has_written = False  # the second includes the first
         self.transactions = 0  # of the handler of a joined request, in which each is only a savepoint
+        self.writing_transactions = 0  # the same up to its last write
         self.is_autocommit = False  # the sessions of such a handler need no commit(), so they get no savepoint
         self.written_tables: dict[str, bool] | None = None  # of a step or callback, with whether it has updated them
         self._earlier_changes: int | None = None

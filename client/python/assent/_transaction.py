@@ -475,7 +475,7 @@ class BaseTransaction:
 
     def _run_late_hooks(self) -> None:
         """In a thread of its own, after the vote.  Once the status is COMMITTED, other connections see the rows."""
-        current.set(Surroundings(self._scope.refuses_all, Surroundings.OF_HOOK))
+        current.set(Surroundings(False, Surroundings.OF_HOOK))  # a refusal would lose the write, and stop nothing
         current_handler.set(None)
         is_blocking.set(False)
         state, limit = self.state, (self._deadline or time.monotonic()) + HOOK_WAIT_SECONDS
