@@ -203,14 +203,15 @@ record LateCommitChecks(Service s) {
         Code setting = () -> s.run(true, () -> s.jdbc().execute(isPostgresql ? "set lock_timeout = 0" : "set @a = 1"));
         Code step = () -> s.stock.take(openAccount(s.database), 1, Way.JDBC);
         for (List<Code> parts : List.of(List.of(method, method), List.of(update, update), List.of(read, update),
-                List.of(read, method), List.of(method, read), List.of(setting, method))) {
+                List.of(read, method), List.of(method, read, update), List.of(setting, method))) {
             assertWarns(s, "POST /run/{script} writes, and has several local", () -> join(() -> parts.forEach(Shop::run)));
             assertWarns(s, null, () -> join(() -> s.run(true, () -> parts.forEach(Shop::run))));
         }
-        for (List<Code> parts : List.of(List.of(update), List.of(step, method), List.of(setting, read, step))) {
+        for (List<Code> parts : List.of(List.of(update), List.of(step, method), List.of(setting, read, step),
+                List.of(method, read))) {
             assertWarns(s, null, () -> join(() -> parts.forEach(Shop::run)));
         }
-        assertEquals(36, readBalance(s.database, account));
+        assertEquals(42, readBalance(s.database, account));
         for (int propagation : List.of(TransactionDefinition.PROPAGATION_REQUIRES_NEW,
                 TransactionDefinition.PROPAGATION_NOT_SUPPORTED)) {
             UnseenWriteChecks other = new UnseenWriteChecks(s, s);

@@ -131,7 +131,7 @@ class Shop {
         });
     }
 
-    private static void runScript(int number) {
+    static void runScript(int number) {
         run(SCRIPTS.getOrDefault(number, () -> { }));
     }
 
@@ -164,6 +164,12 @@ class Shop {
     @ConditionalOnProperty("shop.cache")
     CacheManager caches() {
         return new ConcurrentMapCacheManager();
+    }
+
+    @Bean
+    @ConditionalOnProperty("shop.scripts")
+    LibraryTest.Scripts scripts() {
+        return new LibraryTest.Scripts();
     }
 
     @TransactionalEventListener(phase = TransactionPhase.BEFORE_COMMIT)

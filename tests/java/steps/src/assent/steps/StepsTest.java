@@ -266,7 +266,8 @@ class StepsTest {
             works("Propagation.NESTED", 0, "", "", (s, a, b) -> {
                 TransactionTemplate nested = new TransactionTemplate(s.context.getBean(PlatformTransactionManager.class));
                 nested.setPropagationBehavior(TransactionDefinition.PROPAGATION_NESTED);
-                assertRefused("NestedTransactionNotSupported", () -> nested.execute(status -> s.stock.take(a, 1, Way.JDBC)));
+                s.run(true, () -> assertRefused("NestedTransactionNotSupported",
+                        () -> nested.execute(status -> s.stock.take(a, 1, Way.JDBC))));
             }),
             fails("a cancel before the try", "TXN_DECIDED|has failed", "give 1", (s, a, b) -> {
                 s.stock.take(a, 1, Way.JDBC);

@@ -138,7 +138,7 @@ public final class AssentJta
             try {
                 setTransactionIsolation(level);
             } catch (IllegalStateException e) {
-                transaction.delegate.setRollbackOnly(e);
+                transaction.markForRollback(e);
                 throw e;
             }
         }
@@ -224,6 +224,11 @@ public final class AssentJta
     /** Not part of the API. An estimate for the thread's transaction. */
     public boolean hasChangedRows() {
         return requireTransaction().listTableWatches().stream().anyMatch(TableWatch::hasChangedRows);
+    }
+
+    /** Not part of the API. How many the application has run in the thread's transaction. */
+    public long countStatements() {
+        return requireTransaction().listTableWatches().stream().mapToLong(TableWatch::countStatements).sum();
     }
 
     /** Not part of the API. Like {@link #hasChangedRows}, but a step, or a request that may change data, also counts. */

@@ -148,8 +148,7 @@ public final class AssentPropagation {
     public Call beginCall(String method, URI uri, byte[] body) {
         GlobalTransaction transaction = requireTransaction();
         if (transaction.delegate.getRollbackOnly()) {
-            throw new AssentException("CONFLICT", "transaction " + transaction + " can only roll back, so it sends no more "
-                    + "requests: repeat the entire transaction", null);
+            throw transaction.refuseWork("it sends no more requests");
         }
         try {
             if (!isSafe(method)) {

@@ -23,7 +23,11 @@ public enum DoubtfulWork {
     /** A joined request responds with success after an exception, or without the change for which it needs a transaction. */
     FAILED_REQUESTS,
     /** A transactional method has changed data and ends with an exception for which Spring does not roll back. */
-    CHECKED_EXCEPTIONS;
+    CHECKED_EXCEPTIONS,
+    /** Jdbi runs a transaction within a JTA transaction, and so does not roll back after an exception. */
+    JDBI_TRANSACTIONS,
+    /** The commit writes the changes of a session that the application has closed without a flush. */
+    CLOSED_SESSIONS;
 
     /** Not part of the API. Its name in a property. */
     public String formatName() {

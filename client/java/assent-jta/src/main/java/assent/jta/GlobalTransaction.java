@@ -61,9 +61,15 @@ final class GlobalTransaction implements Transaction {
     /** How often an outermost one of those methods has begun or ended, and whether one is running. */
     int boundaries;
     boolean isInMethod;
-    /** How many transactions would have run its statements if it had not joined. */
-    int localTransactions;
+    /** How many transactions would have run its statements if it had not joined, and how many precede its final queries. */
+    private int localTransactions;
+    private int transactionsBeforeQueries;
     private int countedBoundary;
+    /** The count of boundaries at the last statement within a method, or 0. */
+    private int lastMethod;
+    private boolean isCompleting;
+    /** Why it was first marked for rollback, or null if no reason was given. */
+    private volatile Throwable firstFailure;
     private final AssentJta jta;
     private final CallThreads.Opened call = new CallThreads.Opened();
     private final long beginTime = System.nanoTime();
@@ -107,10 +113,33 @@ final class GlobalTransaction implements Transaction {
         }
     }
 
+    /** That count for the running statement. Hibernate checks the optimistic locks of a method only within the commit. */
+    int findBoundary() {
+        return isCompleting && lastMethod > 0 ? lastMethod : boundaries;
+    }
+
     /** Outside a method, each statement would have committed by itself. */
-    void countStatement() {
+    void countStatement(boolean onlyReads) {
+        if (isCompleting && lastMethod > 0) {
+            return;
+        }
         localTransactions += isInMethod && countedBoundary == boundaries ? 0 : 1;
+        transactionsBeforeQueries = onlyReads ? transactionsBeforeQueries : localTransactions;
         countedBoundary = boundaries;
+        lastMethod = isInMethod ? boundaries : lastMethod;
+    }
+
+    /** The queries after the last write do not count. If no statement has evidently written, any of them may have. */
+    int countLocalTransactions() {
+        return listTableWatches().stream().anyMatch(TableWatch::hasChangedRows) ? transactionsBeforeQueries : localTransactions;
+    }
+
+    /** It can only roll back. A caller may get the message, and the text of any exception but ours may contain business data. */
+    AssentException refuseWork(String consequence) {
+        Throwable first = firstFailure;
+        return new AssentException("CONFLICT", "transaction " + this + " can only roll back, so " + consequence + ": repeat the "
+                + "entire transaction. The first failure: " + (first == null ? "a method has failed or asked for a rollback"
+                : first instanceof AssentException ? first.getMessage() : first.getClass().getName()), null);
     }
 
     String describeRequest() {
@@ -137,8 +166,13 @@ final class GlobalTransaction implements Transaction {
     /** Does nothing once the transaction is ending. */
     void markForRollback(Throwable cause) {
         if (isActive()) {
-            delegate.setRollbackOnly(cause);
+            recordFailure(cause);
         }
+    }
+
+    private void recordFailure(Throwable cause) {
+        firstFailure = delegate.getRollbackOnly() ? firstFailure : cause;
+        delegate.setRollbackOnly(cause);
     }
 
     /** A step or a request is called while it is the thread's transaction. */
@@ -202,6 +236,7 @@ final class GlobalTransaction implements Transaction {
         return new Synchronization() {
             @Override
             public void beforeCompletion() {
+                isCompleting = true;
                 try {
                     synchronization.beforeCompletion();
                 } catch (RuntimeException e) {
@@ -311,7 +346,7 @@ final class GlobalTransaction implements Transaction {
             }
         }
         try {
-            delegate.setRollbackOnly(new TimeoutException("the transaction has timed out after " + timeout));
+            recordFailure(new TimeoutException("the transaction has timed out after " + timeout));
         } catch (IllegalStateException e) { // the commit is about to see `expired`
             AssentJta.LOG.log(Level.DEBUG, "Transaction {0} timed out as it ended", this);
         }

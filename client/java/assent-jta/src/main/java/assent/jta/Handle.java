@@ -16,6 +16,9 @@ import java.util.concurrent.atomic.AtomicInteger;
 /** The application's connection in a branch. It sees the calls that Agroal refuses before they reach the {@link Session}. */
 final class Handle implements InvocationHandler {
     private static final AtomicInteger SAVEPOINTS = new AtomicInteger();
+    private static final boolean HAS_JDBI = Handle.class.getResource("/org/jdbi/v3/core/Jdbi.class") != null;
+    /** From here to Jdbi's handle, with some to spare for wrappers of the connection. */
+    private static final int JDBI_FRAMES = 12;
 
     private final Pool.Lease lease;
     private final Connection target;
@@ -50,6 +53,8 @@ final class Handle implements InvocationHandler {
             return execute(name.equals("rollback") ? "rollback to savepoint" : "release savepoint", savepoint);
         } else if (name.equals("rollback")) {
             throw lease.refuseRollback();
+        } else if (HAS_JDBI && name.equals("getAutoCommit") && Jdbc.isCalledBy(JDBI_FRAMES, Handle::beginsJdbiTransaction)) {
+            lease.reportJdbiTransaction();
         } else if (name.equals("abort")) { // Agroal would keep the branch, and its work would commit
             lease.fail(new SQLException("the application has aborted a connection of the transaction", "08003"));
         }
@@ -64,6 +69,11 @@ final class Handle implements InvocationHandler {
             result = routeCheck.protect((Framework.Tracked) self, result, type, Jdbc.findSql(null, args));
         }
         return wrap(result, type, self, self);
+    }
+
+    /** If auto-commit is off, Jdbi only runs the callback. The connection learns neither of its end nor of its exception. */
+    private static boolean beginsJdbiTransaction(StackWalker.StackFrame frame) {
+        return frame.getClassName().equals("org.jdbi.v3.core.Handle") && frame.getMethodName().equals("inTransaction");
     }
 
     private Savepoint execute(String command, SqlSavepoint savepoint) throws SQLException {

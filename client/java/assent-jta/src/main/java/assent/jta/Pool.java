@@ -265,6 +265,12 @@ final class Pool {
             return refusal;
         }
 
+        void reportJdbiTransaction() {
+            jta.reportListedDoubt(DoubtfulWork.JDBI_TRANSACTIONS, "Jdbi runs a transaction at " + resource.name() + " within a "
+                    + "JTA transaction, and so does not roll back. If its exception is caught, its writes commit. Let the "
+                    + "exception pass, or use a savepoint");
+        }
+
         TableWatch tables() {
             return tables;
         }

@@ -5,6 +5,7 @@ import assent.client.OutcomeUnknownException;
 import assent.client.internal.Hmac;
 import assent.jta.internal.Doubt;
 import com.fasterxml.jackson.databind.JsonNode;
+import jakarta.transaction.Synchronization;
 import java.nio.charset.StandardCharsets;
 import java.security.SecureRandom;
 import java.sql.Connection;
@@ -14,6 +15,7 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
 import javax.sql.DataSource;
 
@@ -77,9 +79,23 @@ public final class StepTransactions {
         return jta.activeTransaction().hasCalledStep;
     }
 
-    /** Of the thread's step or callback, in the database of its guard row. */
-    public Changes getChanges() {
-        return jta.activeTransaction().completion.branches().get(0).lease.tables().getChanges();
+    /**
+     * Passes on those of the thread's step or callback, in the database of its guard row. That happens within the commit, after
+     * its listeners and Hibernate's last flush.
+     */
+    public void inspectChanges(Consumer<Changes> inspector) {
+        jta.registerInterposedSynchronization(new Synchronization() {
+            @Override
+            public void beforeCompletion() {
+                if (!jta.getRollbackOnly()) {
+                    inspector.accept(jta.activeTransaction().completion.branches().get(0).lease.tables().getChanges());
+                }
+            }
+
+            @Override
+            public void afterCompletion(int status) {
+            }
+        });
     }
 
     /** Runs a prepared query in the thread's transaction, and lets it see what steps have committed. */
@@ -97,8 +113,7 @@ public final class StepTransactions {
     public Attempt begin(String step) {
         GlobalTransaction transaction = jta.callingTransaction();
         if (transaction != null && transaction.delegate.getRollbackOnly()) {
-            throw new AssentException("CONFLICT", "transaction " + transaction + " can only roll back, so the step " + step
-                    + " does not run: repeat the entire transaction", null);
+            throw transaction.refuseWork("the step " + step + " does not run");
         }
         return transaction == null ? null : new Attempt(transaction, step);
     }

@@ -108,7 +108,7 @@ final class TableWatch {
         }
         boolean isQuery = result instanceof ResultSet || Boolean.TRUE.equals(result);
         boolean changes = Jdbc.seemsToWrite(sql, result) && !StatementWatch.isControl(sql);
-        firstQuery = hasQueried ? firstQuery : transaction.boundaries;
+        firstQuery = hasQueried ? firstQuery : transaction.findBoundary();
         hasQueried |= isQuery;
         hasChangedRows |= changes;
         hasMissedRows |= !changes && transaction.completion.isNested() && Jdbc.startsWithWrite(sql);
@@ -116,14 +116,14 @@ final class TableWatch {
         if (changes && transaction.completion.isNested()) {
             jta.framework().noteJoinedWrite();
         }
-        if (OwnSql.find() != null) {
+        if (OwnSql.find() != null || unseen.findSuspendedRequest(transaction) != null && UnseenWrites.isAllocatingIds()) {
             return;
         }
-        transaction.countStatement();
         if (transaction.completion.step() != null && (changes || Jdbc.startsWithWrite(sql))) {
             noteChange(TARGET.matcher(String.valueOf(sql)), changes);
         }
         boolean takesLock = isQuery && sql != null && LOCKS.matcher(sql).find();
+        transaction.countStatement(isQuery && !changes && !takesLock);
         hasLocked |= takesLock;
         if (hasLocked && sql != null) {
             Matcher brief = (session.isPostgresql() ? POSTGRESQL_BRIEF_LOCKS : MYSQL_BRIEF_LOCKS).matcher(sql);
@@ -132,12 +132,12 @@ final class TableWatch {
                 hasSharedLock |= session.isMysql() && brief.group(1) != null;
             }
         }
-        hasQueriedAgain |= isQuery && !takesLock && (firstQuery < transaction.boundaries || hasLaterWrite);
+        hasQueriedAgain |= isQuery && !takesLock && (firstQuery < transaction.findBoundary() || hasLaterWrite);
         if (transaction.completion.isNested() && session.isPostgresql() && sql != null
                 && LOCAL_SETTING.matcher(sql).lookingAt()) {
-            lastSetting = transaction.boundaries;
+            lastSetting = transaction.findBoundary();
         }
-        usedOldSetting |= lastSetting < transaction.boundaries;
+        usedOldSetting |= lastSetting < transaction.findBoundary();
         if (changes) {
             unseen.noteWrite(transaction, resource);
         }
@@ -331,7 +331,7 @@ final class TableWatch {
         } else if (usedOldSetting) {
             unseen.report("a joined request uses " + resource.name() + " with the SET LOCAL of an earlier method, which lasts "
                     + "until the request ends. Repeat the setting in each method");
-        } else if (transaction.localTransactions > 1 && transaction.route != null) {
+        } else if (transaction.countLocalTransactions() > 1 && transaction.route != null) {
             unseen.warn(DoubtfulWork.LOCAL_TRANSACTIONS, transaction, "writes, and has several local transactions. They become "
                     + "one that commits with the caller, so snapshots, settings, locks, caches and now() last from one into the "
                     + "next. Make the handler one @Transactional method, or use declared steps");

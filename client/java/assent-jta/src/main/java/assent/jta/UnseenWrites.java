@@ -34,6 +34,7 @@ final class UnseenWrites {
     static final String ANY = "*";
     private static final String DECLARATION = ". If the work is correct, set assent.propagation.unseen-writes=allow";
     private static final int CHECKSUMS_MAX = 200;
+    private static final int GENERATOR_FRAMES = 40;
     private static final Pattern CHECKSUM = Pattern.compile("[0-9a-f]{8}|\\*");
     private static final Pattern WORD = Pattern.compile("[\\p{L}\\d_$]+");
 
@@ -94,7 +95,7 @@ final class UnseenWrites {
     void checkEffect(GlobalTransaction transaction, String sql) {
         GlobalTransaction effect = effects.get();
         if (effect == null || !effect.isActive() || OwnSql.find() != null || !Jdbc.startsWithWrite(sql)
-                || transaction != null && (transaction.isOfGuard || transaction.completion.step() != null)) {
+                || transaction != null && (transaction.isOfGuard || transaction.completion.step() != null) || isAllocatingIds()) {
             return;
         }
         try {
@@ -105,6 +106,11 @@ final class UnseenWrites {
             effect.markForRollback(e);
             throw e;
         }
+    }
+
+    /** Hibernate takes ids from a table in a transaction of its own. Like those of a sequence, they need no rollback. */
+    static boolean isAllocatingIds() {
+        return Jdbc.isCalledBy(GENERATOR_FRAMES, frame -> frame.getClassName().startsWith("org.hibernate.id.enhanced.Table"));
     }
 
     void checkRequest(GlobalTransaction current, String service) {

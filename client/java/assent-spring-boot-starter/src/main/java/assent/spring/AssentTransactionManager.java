@@ -6,15 +6,22 @@ import assent.spring.web.SpringInternals;
 import jakarta.transaction.NotSupportedException;
 import jakarta.transaction.RollbackException;
 import jakarta.transaction.SystemException;
+import jakarta.transaction.UserTransaction;
 import java.util.Map;
+import java.util.Objects;
+import javax.transaction.xa.XAException;
+import org.apache.geronimo.transaction.manager.SetRollbackOnlyException;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.BeanFactoryAware;
 import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.transaction.NestedTransactionNotSupportedException;
 import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.interceptor.TransactionAttribute;
 import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.transaction.jta.JtaTransactionObject;
+import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.DefaultTransactionStatus;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -25,12 +32,23 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 public class AssentTransactionManager extends JtaTransactionManager implements BeanFactoryAware {
     /** The resource of a read-only transaction in which a method without {@code readOnly} has taken part. */
     private static final Object WRITING_METHOD = new Object();
+    /** The resource of a joined request, a step or an effect that is the status of its latest outermost method. */
+    private static final Object OUTERMOST_METHOD = new Object();
 
     private final transient AssentJta jta;
     private final transient MonitorCheck monitors = new MonitorCheck(MonitorCheck.LIBRARY);
     private transient ListableBeanFactory beans;
 
     private record Suspended(Object transaction, Map<Object, Object> views) {
+    }
+
+    /** If a {@code NESTED} method takes part in the thread's transaction, it has the status with which it does so. */
+    private static final class Scope extends JtaTransactionObject {
+        private TransactionStatus participation;
+
+        Scope(UserTransaction transaction) {
+            super(transaction);
+        }
     }
 
     public AssentTransactionManager(AssentJta jta) {
@@ -51,6 +69,48 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         jta.checkCaller();
         jta.framework().workerWrites().noteTransaction();
         return super.doGetTransaction();
+    }
+
+    @Override
+    protected JtaTransactionObject doGetJtaTransaction(UserTransaction transaction) {
+        return new Scope(transaction);
+    }
+
+    /** Without the library's transaction around it, an outermost {@code NESTED} method would be like a {@code REQUIRED} one. */
+    @Override
+    protected void doBegin(Object transaction, TransactionDefinition definition) {
+        if (definition.getPropagationBehavior() != TransactionDefinition.PROPAGATION_NESTED || !jta.isActive()) {
+            super.doBegin(transaction, definition);
+        } else if (transaction instanceof Scope scope && isOutsideMethods()
+                && TransactionSynchronizationManager.isSynchronizationActive()) {
+            DefaultTransactionDefinition required = new DefaultTransactionDefinition(definition);
+            required.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRED);
+            scope.participation = getTransaction(required);
+        } else {
+            throw new NestedTransactionNotSupportedException("JTA implementation does not support nested transactions, which "
+                    + "Propagation.NESTED and jOOQ's transaction() need within another one. Use PROPAGATION_REQUIRED, call jOOQ "
+                    + "without transaction(), or set a savepoint on the connection",
+                    new NotSupportedException("Nested Transactions are not supported"));
+        }
+    }
+
+    private boolean isOutsideMethods() {
+        return jta.isLibraryTransaction()
+                && !(jta.getResource(OUTERMOST_METHOD) instanceof TransactionStatus method && !method.isCompleted());
+    }
+
+    private static TransactionStatus findParticipation(DefaultTransactionStatus status) {
+        return status.hasTransaction() && status.getTransaction() instanceof Scope scope ? scope.participation : null;
+    }
+
+    @Override
+    protected void doRollback(DefaultTransactionStatus status) {
+        TransactionStatus participation = findParticipation(status);
+        if (participation == null) {
+            super.doRollback(status);
+        } else if (!participation.isCompleted()) {
+            rollback(participation);
+        }
     }
 
     @Override
@@ -84,12 +144,18 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     /** Spring ignores the level of a method that takes part in a transaction, as all do in a joined request. */
     @Override
     protected void prepareSynchronization(DefaultTransactionStatus status, TransactionDefinition definition) {
+        if (findParticipation(status) != null) {
+            return;
+        }
         if (status.hasTransaction() && definition.getIsolationLevel() != TransactionDefinition.ISOLATION_DEFAULT) {
             jta.setJoinedIsolation(definition.getIsolationLevel());
         }
         super.prepareSynchronization(status, definition);
         if (status.hasTransaction() && definition.getPropagationBehavior() != TransactionDefinition.PROPAGATION_SUPPORTS) {
             jta.noteMethod(() -> !status.isNewTransaction() && !status.isCompleted(), determineTimeout(definition));
+            if (!status.isNewTransaction() && isOutsideMethods()) {
+                jta.putResource(OUTERMOST_METHOD, status);
+            }
         }
         if (status.hasTransaction() && !status.isNewTransaction() && !definition.isReadOnly() && jta.isLibraryTransaction()) {
             monitors.check(jta, definition.getName());
@@ -107,6 +173,9 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
 
     @Override
     protected void prepareForCommit(DefaultTransactionStatus status) {
+        if (findParticipation(status) != null) {
+            return;
+        }
         if (isInJoinedRequest(status)) {
             JoinedMethods.find(jta, beans).leave(status);
         } else if (BootClasses.HAS_HIBERNATE && status.isNewTransaction() && status.isReadOnly() && jta.isActive()
@@ -141,18 +210,32 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
      */
     @Override
     protected void doCommit(DefaultTransactionStatus status) {
+        if (findParticipation(status) != null) {
+            commit(findParticipation(status));
+            return;
+        }
         try {
             super.doCommit(status);
         } catch (UnexpectedRollbackException e) {
             RuntimeException translated = BootClasses.HAS_HIBERNATE && e.getCause() instanceof RollbackException rollback
                     ? ChangedSessions.translateFailure(rollback.getCause()) : null;
             if (translated == null) {
-                throw e;
+                throw e.getCause() == null ? e : new UnexpectedRollbackException(
+                        "JTA transaction unexpectedly rolled back: " + explainRollback(e.getCause()), e.getCause());
             }
             throw jta.framework().refusesAllDoubts() ? translated : new UnexpectedRollbackException(
                     "JTA transaction rolled back, because its entities could not be written: " + translated.getMessage(),
                     new RollbackException(e.getCause().getMessage()).initCause(translated));
         }
+    }
+
+    /** The outer exceptions only name the phase of the commit. */
+    private static String explainRollback(Throwable error) {
+        if (error instanceof SetRollbackOnlyException) {
+            return "a method within it has failed or asked for a rollback";
+        }
+        return error.getCause() != null && (error instanceof RollbackException || error instanceof XAException)
+                ? explainRollback(error.getCause()) : Objects.requireNonNullElse(error.getMessage(), error.toString());
     }
 
     private boolean isInJoinedRequest(DefaultTransactionStatus status) {
@@ -167,6 +250,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             if (changed != null) {
                 TransactionSynchronizationManager.registerSynchronization(changed);
             }
+            TransactionSynchronizationManager.registerSynchronization(new BoundSessions(jta));
             EntityManagers.joinBound(changed);
         } catch (RuntimeException e) {
             logger.error("Cannot join an entity manager, so the transaction can only roll back", e);

@@ -2,15 +2,22 @@ package assent.spring;
 
 import assent.client.AssentException;
 import assent.jta.AssentJta;
+import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.EscapeLog;
+import assent.jta.internal.Jdbc;
 import assent.jta.internal.WorkerWrites;
 import assent.spring.web.SpringInternals;
 import java.lang.reflect.Field;
+import java.util.concurrent.ScheduledExecutorService;
 import java.util.function.BooleanSupplier;
+import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.core.task.SimpleAsyncTaskExecutor;
 import org.springframework.core.task.TaskDecorator;
 import org.springframework.scheduling.TaskScheduler;
 import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
+import org.springframework.scheduling.concurrent.ThreadPoolTaskScheduler;
+import org.springframework.scheduling.config.ScheduledTaskRegistrar;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ReflectionUtils;
@@ -22,6 +29,7 @@ import org.springframework.util.ReflectionUtils;
 final class Handover implements WorkerWrites.Origin, TransactionSynchronization {
     private static final int OPEN = -2;
     private static final int ENDING = -1;
+    private static final int REGISTRAR_FRAMES = 20;
 
     /** Null for an effect of the guard in a local transaction. */
     private final AssentJta jta;
@@ -36,6 +44,34 @@ final class Handover implements WorkerWrites.Origin, TransactionSynchronization 
     /** It is a joined request that had written when it handed work over, and that work has run a statement. */
     private boolean hidesWrites;
     private boolean missedWrites;
+
+    /** The origin of a scheduler's task. It may be meant to outlive its call, so only {@code assent.refused} refuses it. */
+    private record Scheduled(Handover call) implements WorkerWrites.Origin {
+        @Override
+        public boolean isOpen() {
+            return call.isOpen();
+        }
+
+        @Override
+        public boolean onlyWarns() {
+            return call.jta == null || !call.jta.doubtPolicy().refuses(DoubtfulWork.SEPARATE_WRITES, Refusal.IF_LISTED);
+        }
+
+        @Override
+        public boolean refusesWrites() {
+            return call.refusesWrites();
+        }
+
+        @Override
+        public void noteRefusal(String reason) {
+            call.noteRefusal(reason);
+        }
+
+        @Override
+        public void noteWrite(String reason) {
+            call.noteWrite(reason);
+        }
+    }
 
     private Handover(AssentJta jta, EscapeLog escapes) {
         this.jta = jta;
@@ -81,28 +117,68 @@ final class Handover implements WorkerWrites.Origin, TransactionSynchronization 
      * transaction, which {@code isInScope} shows.
      */
     static void decorateExecutor(Object bean, WorkerWrites workers, BooleanSupplier isInScope) {
-        Class<?> type = bean instanceof ThreadPoolTaskExecutor ? ThreadPoolTaskExecutor.class : SimpleAsyncTaskExecutor.class;
-        if (!type.isInstance(bean) || bean instanceof TaskScheduler) {
-            return;
+        if (bean instanceof TaskScheduler) {
+            decorateScheduler(bean, task -> {
+                WorkerWrites.Origin origin = captureScheduled(workers, isInScope);
+                return origin == null ? task : bindOrigin(task, origin, workers, isInScope);
+            });
+        } else if (bean instanceof ThreadPoolTaskExecutor || bean instanceof SimpleAsyncTaskExecutor) {
+            addDecorator(bean, bean instanceof ThreadPoolTaskExecutor ? ThreadPoolTaskExecutor.class
+                    : SimpleAsyncTaskExecutor.class, task -> bindOrigin(task, workers.captureOrigin(), workers, isInScope));
         }
+    }
+
+    private static void decorateScheduler(Object bean, TaskDecorator decorator) {
+        if (bean instanceof SimpleAsyncTaskExecutor) { // it decorates a task only when that is due, on a thread of its timers
+            addDecorator(bean, SimpleAsyncTaskExecutor.class, decorator);
+            ReflectionUtils.doWithFields(bean.getClass(), field -> {
+                Object timer = field.get(bean);
+                field.set(bean, Jdbc.createProxy(ScheduledExecutorService.class, (self, method, args) -> {
+                    if (args != null && args[0] instanceof Runnable task) {
+                        args[0] = decorator.decorate(task);
+                    }
+                    return Jdbc.forward(timer, method, args);
+                }));
+            }, field -> field.getType() == ScheduledExecutorService.class
+                    && field.getDeclaringClass().getSuperclass() == SimpleAsyncTaskExecutor.class && field.trySetAccessible());
+        } else if (bean instanceof ThreadPoolTaskScheduler // Spring 6.2 has added the field
+                && ReflectionUtils.findField(ThreadPoolTaskScheduler.class, "taskDecorator") != null
+                // A decorated task would stay in the queue after its cancellation.
+                && !(Boolean) new DirectFieldAccessor(bean).getPropertyValue("removeOnCancelPolicy")) {
+            addDecorator(bean, ThreadPoolTaskScheduler.class, decorator);
+        }
+    }
+
+    private static void addDecorator(Object bean, Class<?> type, TaskDecorator decorator) {
         Field field = SpringInternals.findField(type.getName(), "taskDecorator", TaskDecorator.class);
         TaskDecorator own = (TaskDecorator) ReflectionUtils.getField(field, bean);
-        ReflectionUtils.setField(field, bean, (TaskDecorator) given -> {
-            Runnable task = own == null ? given : own.decorate(given);
-            WorkerWrites.Origin origin = workers.captureOrigin();
-            return () -> {
-                if (isInScope.getAsBoolean()) {
-                    task.run();
-                    return;
-                }
-                WorkerWrites.Origin previous = workers.swapOrigin(origin);
-                try {
-                    task.run();
-                } finally {
-                    workers.swapOrigin(previous);
-                }
-            };
-        });
+        ReflectionUtils.setField(field, bean,
+                (TaskDecorator) task -> decorator.decorate(own == null ? task : own.decorate(task)));
+    }
+
+    /** Null unless a transaction schedules the task. A lazy bean may register its {@code @Scheduled} methods within one. */
+    private static WorkerWrites.Origin captureScheduled(WorkerWrites workers, BooleanSupplier isInScope) {
+        if (!isInScope.getAsBoolean()) {
+            return workers.getTaskOrigin() instanceof Scheduled earlier ? earlier : null;
+        }
+        return !Jdbc.isCalledBy(REGISTRAR_FRAMES, frame -> frame.getClassName().equals(ScheduledTaskRegistrar.class.getName()))
+                && workers.captureOrigin() instanceof Handover handover ? new Scheduled(handover) : null;
+    }
+
+    private static Runnable bindOrigin(Runnable task, WorkerWrites.Origin origin, WorkerWrites workers,
+            BooleanSupplier isInScope) {
+        return () -> {
+            if (isInScope.getAsBoolean()) {
+                task.run();
+                return;
+            }
+            WorkerWrites.Origin previous = workers.swapOrigin(origin);
+            try {
+                task.run();
+            } finally {
+                workers.swapOrigin(previous);
+            }
+        };
     }
 
     @Override

@@ -48,6 +48,9 @@ final class JoinedMethods implements TransactionSynchronization {
         JoinedMethods methods = new JoinedMethods(jta, beans);
         jta.putResource(JoinedMethods.class, methods);
         TransactionSynchronizationManager.registerSynchronization(methods);
+        if (BootClasses.HAS_JPA) {
+            TransactionSynchronizationManager.registerSynchronization(new BoundSessions(jta));
+        }
         return methods;
     }
 

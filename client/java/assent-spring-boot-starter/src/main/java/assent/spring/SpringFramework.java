@@ -69,6 +69,11 @@ record SpringFramework(AssentJta jta, String localManager, boolean sideManager, 
     }
 
     @Override
+    public boolean isApplicationSession(Object session) {
+        return BootClasses.HAS_JPA && BoundSessions.lacks(jta, session);
+    }
+
+    @Override
     public void noteRemoteWrite() {
         monitors.check(jta, TransactionSynchronizationManager.getCurrentTransactionName());
     }

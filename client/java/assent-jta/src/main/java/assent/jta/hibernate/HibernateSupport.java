@@ -1,6 +1,7 @@
 package assent.jta.hibernate;
 
 import assent.jta.AssentJta;
+import assent.jta.DoubtfulWork;
 import assent.jta.internal.OpenManagers;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
@@ -23,6 +24,9 @@ import org.hibernate.engine.transaction.jta.platform.internal.NoJtaPlatform;
 import org.hibernate.engine.transaction.jta.platform.internal.StandardJtaPlatformResolver;
 import org.hibernate.engine.transaction.jta.platform.spi.JtaPlatform;
 import org.hibernate.engine.transaction.jta.platform.spi.JtaPlatformResolver;
+import org.hibernate.event.service.spi.EventListenerGroup;
+import org.hibernate.event.spi.EventType;
+import org.hibernate.event.spi.FlushEventListener;
 import org.hibernate.integrator.spi.Integrator;
 import org.hibernate.resource.transaction.spi.TransactionCoordinatorBuilder;
 import org.hibernate.service.ServiceRegistry;
@@ -66,8 +70,26 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
                     + (platform == null ? null : platform.getClass().getName())
                     + ", which does not lead to assent's transaction manager. Remove the setting " + PLATFORM);
         }
+        watchClosedSessions(jta, factory.getEventEngine().getListenerRegistry().getEventListenerGroup(EventType.FLUSH));
         jta.addCache(() -> factory.isOpen() && factory.getSessionFactoryOptions().isSecondLevelCacheEnabled()
                 && !Objects.requireNonNullElse(factory.getCache().getCacheRegionNames(), Set.of()).isEmpty());
+    }
+
+    /** JPA keeps a session that is closed within a JTA transaction, and flushes it at the commit. */
+    private static void watchClosedSessions(AssentJta jta, EventListenerGroup<FlushEventListener> flushes) {
+        flushes.prependListener(event -> {
+            if (event.getSession().isClosed() && jta.isActive()) {
+                jta.putResource(HibernateSupport.class, jta.countStatements());
+            }
+        });
+        flushes.appendListener(event -> {
+            if (event.getSession().isClosed() && jta.isActive() && jta.getResource(HibernateSupport.class) instanceof Long before
+                    && jta.countStatements() > before && jta.framework().isApplicationSession(event.getSession())) {
+                jta.reportListedDoubt(DoubtfulWork.CLOSED_SESSIONS, "a session or EntityManager was closed with changes that "
+                        + "were not flushed. A JTA transaction writes them at its commit, whereas a local one drops them. Call "
+                        + "flush() or clear() before close()");
+            }
+        });
     }
 
     @Override

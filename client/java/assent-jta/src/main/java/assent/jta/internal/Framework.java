@@ -38,6 +38,11 @@ public interface Framework {
     default void noteRemoteWrite() {
     }
 
+    /** Within a commit: whether the framework runs the transaction, but has not opened this session of Hibernate. */
+    default boolean isApplicationSession(Object session) {
+        return false;
+    }
+
     /** Whether the application has caches that know nothing of transactions. */
     default boolean hasCache() {
         return false;

@@ -6,6 +6,7 @@ import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
 import java.sql.ResultSet;
 import java.util.Arrays;
+import java.util.function.Predicate;
 import java.util.regex.Pattern;
 
 /** Not part of the API. What the wrappers of connections and statements share. */
@@ -29,6 +30,11 @@ public final class Jdbc {
         } catch (InvocationTargetException e) {
             throw e.getCause();
         }
+    }
+
+    /** Whether one of the thread's innermost frames matches. It is too slow for every statement. */
+    public static boolean isCalledBy(int depth, Predicate<StackWalker.StackFrame> caller) {
+        return StackWalker.getInstance().walk(frames -> frames.limit(depth).anyMatch(caller));
     }
 
     /** Whether this {@code execute} method of a statement can run a query. */

@@ -123,6 +123,11 @@ public final class WorkerWrites {
             return false;
         }
 
+        /** Whether no list of threads refuses its writes either. */
+        default boolean onlyWarns() {
+            return false;
+        }
+
         default void noteStatement() {
         }
 
@@ -162,6 +167,11 @@ public final class WorkerWrites {
         return findCall(findOrigin());
     }
 
+    /** What {@link #swapOrigin} has set. */
+    public Origin getTaskOrigin() {
+        return taskOrigin.get();
+    }
+
     /** Sets the origin of this thread's work, and returns the previous one. Null means that it is unknown. */
     public Origin swapOrigin(Origin origin) {
         Origin previous = taskOrigin.get();
@@ -197,7 +207,8 @@ public final class WorkerWrites {
     }
 
     private boolean refusesWrites(Origin origin) {
-        return origin != INDEPENDENT && origin != FILTER && (!prefixes.isEmpty() || origin != null && origin.refusesWrites());
+        return origin != INDEPENDENT && origin != FILTER && (origin == null || !origin.onlyWarns())
+                && (!prefixes.isEmpty() || origin != null && origin.refusesWrites());
     }
 
     /** The thread may have changed data. */

@@ -93,7 +93,8 @@ final class StepCallbacks {
                 TransactionSynchronizationUtils.triggerFlush();
                 checkEntities.run();
                 if (committed) {
-                    runner.compensations.checkCallback(call, token, runner.transactions.getChanges(), doubt);
+                    runner.transactions.inspectChanges(
+                            changes -> runner.compensations.checkCallback(call, token, changes, doubt));
                 }
             }
             return verdict;

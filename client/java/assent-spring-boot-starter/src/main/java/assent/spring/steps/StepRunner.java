@@ -94,7 +94,7 @@ final class StepRunner {
                 if (!jta.getRollbackOnly()) {
                     json.requireUnchanged(method, call.getArguments(), arguments);
                     if (doubt.expectsChange()) {
-                        compensations.recordStep(step, owner, attempt.branch(), transactions.getChanges());
+                        transactions.inspectChanges(changes -> compensations.recordStep(step, owner, attempt.branch(), changes));
                     }
                     if (TransactionSynchronizationManager.getSynchronizations().stream().anyMatch(hooks::dependsOnOutcome)) {
                         doubt.warn("it has an after-commit or after-rollback listener, which follows the step's own commit and "

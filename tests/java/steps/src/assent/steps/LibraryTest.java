@@ -1,0 +1,265 @@
+package assent.steps;
+
+import static assent.steps.LateCommitChecks.assertWarns;
+import static assent.steps.Service.CLIENT;
+import static assent.steps.Service.POSTGRESQL;
+import static assent.steps.Service.openAccount;
+import static assent.steps.Service.readBalance;
+import static assent.steps.Shop.store;
+import static assent.steps.StepsTest.assertRefused;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
+import static org.springframework.transaction.TransactionDefinition.PROPAGATION_NESTED;
+import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
+
+import assent.client.AssentException;
+import assent.client.Guard;
+import assent.jta.DoubtfulWork;
+import assent.spring.steps.SagaStep;
+import assent.steps.Shop.Code;
+import assent.steps.Shop.Way;
+import jakarta.persistence.Entity;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
+import jakarta.persistence.GeneratedValue;
+import jakarta.persistence.GenerationType;
+import jakarta.persistence.Id;
+import jakarta.persistence.LockModeType;
+import jakarta.persistence.Table;
+import jakarta.persistence.TableGenerator;
+import jakarta.persistence.Version;
+import jakarta.transaction.RollbackException;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.FutureTask;
+import java.util.function.Consumer;
+import org.jdbi.v3.core.Jdbi;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.EnumSource;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.scheduling.TaskScheduler;
+import org.springframework.scheduling.config.FixedRateTask;
+import org.springframework.scheduling.config.ScheduledTaskRegistrar;
+import org.springframework.transaction.UnexpectedRollbackException;
+import org.springframework.util.ClassUtils;
+import org.springframework.util.ReflectionUtils;
+
+/** What Jdbi, Hibernate and Spring do by themselves within a transaction, with {@code assent.strict=all}. */
+class LibraryTest {
+    private static Service s;
+    private static EntityManagerFactory unit;
+    private static EntityManager entities;
+    private static Scripts steps;
+
+    private final int account = openAccount(POSTGRESQL);
+    private final Code write = () -> add(1);
+
+    @Entity
+    @Table(name = "ticket")
+    static class Ticket {
+        @Id
+        @GeneratedValue(strategy = GenerationType.TABLE, generator = "tickets")
+        @TableGenerator(name = "tickets", table = "ticket_id", pkColumnName = "name", valueColumnName = "n", allocationSize = 1)
+        long id;
+        @Version
+        int version;
+    }
+
+    /** Unlike the steps of {@link Shop.Stock}, it has no {@code @Transactional}. */
+    static class Scripts {
+        @SagaStep(name = "script", compensate = "undo")
+        public void run(int script, int undoScript) {
+            Shop.runScript(script);
+        }
+
+        public void undo(int script, int undoScript) {
+            Shop.runScript(undoScript);
+        }
+    }
+
+    @BeforeAll
+    static void start() throws Exception {
+        CLIENT.post("/resource/bank-a/test", Map.of());
+        Service.connect(POSTGRESQL).batchUpdate("create table ticket (id bigint primary key, version int)",
+                "create table ticket_id (name text primary key, n bigint)", "insert into ticket values (-1, 0)");
+        s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a", "assent.strict=all",
+                "shop.scripts=true");
+        unit = s.context.getBean(EntityManagerFactory.class);
+        entities = SharedEntityManagerCreator.createSharedEntityManager(unit);
+        steps = s.context.getBean(Scripts.class);
+    }
+
+    @AfterAll
+    static void stop() {
+        s.close();
+    }
+
+    @BeforeEach
+    void resetPolicy() {
+        s.jta.setIntendedWork(Set.of());
+        s.jta.doubtPolicy().setRefused(Set.of(), true);
+    }
+
+    private void add(int count) {
+        s.jdbc().update("update account set balance = balance + ? where id = ?", count, account);
+    }
+
+    private static void join(Code handler) {
+        s.run(true, () -> s.call(s, handler));
+    }
+
+    private static void runStep(Code work) {
+        s.run(true, () -> steps.run(store(work), 0));
+    }
+
+    private static void nest(Code work) {
+        new UnseenWriteChecks(s, s).runApart(PROPAGATION_NESTED, work);
+    }
+
+    /** The work adds 1. It warns, can be refused and can be declared. */
+    private void checkListed(DoubtfulWork kind, String text, Code work) {
+        assertWarns(s, text, () -> s.run(true, work));
+        s.jta.doubtPolicy().setRefused(Set.of(kind), true);
+        assertRefused(text, () -> s.run(true, work));
+        resetPolicy();
+        s.jta.setIntendedWork(Set.of(kind));
+        assertWarns(s, null, () -> s.run(true, work));
+        assertEquals(4, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void aTransactionOfJdbiIsReported() {
+        Jdbi jdbi = Jdbi.create(s.jdbc().getDataSource());
+        String update = "update account set balance = balance + 1 where id = " + account;
+        assertWarns(s, null, () -> s.run(true, () -> jdbi.useHandle(handle -> handle.execute(update + " and false"))));
+        assertWarns(s, null, () -> jdbi.useTransaction(handle -> handle.execute(update + " and false")));
+        checkListed(DoubtfulWork.JDBI_TRANSACTIONS, "Jdbi", () -> jdbi.useTransaction(handle -> handle.execute(update)));
+    }
+
+    @Test
+    void theChangesOfAClosedSessionAreReported() {
+        int other = openAccount(POSTGRESQL);
+        assertWarns(s, null, () -> s.run(true, () -> {
+            s.stock.add(other, 1, Way.JPA);
+            try (EntityManager own = unit.createEntityManager()) {
+                own.find(Shop.Account.class, account);
+                own.persist(new Ticket());
+                own.flush();
+            }
+        }));
+        checkListed(DoubtfulWork.CLOSED_SESSIONS, "closed with changes", () -> {
+            try (EntityManager own = unit.createEntityManager()) {
+                own.find(Shop.Account.class, account).balance++;
+            }
+        });
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"ThreadPoolTaskScheduler", "SimpleAsyncTaskScheduler"})
+    void aScheduledTaskBelongsToItsTransaction(String name) throws Exception {
+        String type = "org.springframework.scheduling.concurrent." + name;
+        assumeTrue(ClassUtils.isPresent(type, null) && ReflectionUtils.findField(Class.forName(type), "taskDecorator") != null);
+        TaskScheduler scheduler = (TaskScheduler) s.context.getAutowireCapableBeanFactory().createBean(Class.forName(type));
+        Runnable located = name.startsWith("Simple") ? () -> add(1) : () -> add(1); // a location is reported once
+        Consumer<Consumer<Runnable>> await = submit -> {
+            FutureTask<Void> task = new FutureTask<>(located, null);
+            submit.accept(task);
+            Shop.call(task::get);
+        };
+        Code scheduled = () -> await.accept(task -> scheduler.schedule(task, Instant.now()));
+        Code step = () -> {
+            s.stock.add(openAccount(POSTGRESQL), 1, Way.JDBC);
+            scheduled.run();
+        };
+        ScheduledTaskRegistrar registrar = new ScheduledTaskRegistrar(); // as for @Scheduled in a lazy bean
+        registrar.setTaskScheduler(scheduler);
+        try {
+            assertWarns(s, null, scheduled);
+            assertWarns(s, null, () -> s.run(true, () -> await.accept(task -> registrar.scheduleFixedRateTask(
+                    new FixedRateTask(task, Duration.ofDays(1), Duration.ZERO)))));
+            assertWarns(s, "the worker thread", () -> runStep(step));
+            assertWarns(s, null, scheduled);
+            s.jta.doubtPolicy().setRefused(Set.of(DoubtfulWork.SEPARATE_WRITES), true);
+            assertRefused("the worker thread", () -> runStep(step));
+            assertEquals(8, readBalance(POSTGRESQL, account));
+        } finally {
+            s.context.getAutowireCapableBeanFactory().destroyBean(scheduler);
+        }
+    }
+
+    @ParameterizedTest
+    @EnumSource(Way.class)
+    void theWritesOfAListenerAreThoseOfItsStep(Way way) {
+        s.run(false, () -> steps.run(
+                store(() -> s.context.publishEvent(new Shop.BeforeCommit(() -> s.stock.add(account, 1, way)))),
+                store(() -> add(-1))));
+        assertEquals(0, readBalance(POSTGRESQL, account));
+    }
+
+    @ParameterizedTest
+    @EnumSource(names = {"OPTIMISTIC", "OPTIMISTIC_FORCE_INCREMENT"})
+    void anOptimisticLockIsPartOfItsMethod(LockModeType mode) {
+        join(() -> s.run(true, () -> {
+            s.jdbc().execute("set local lock_timeout = 0");
+            entities.find(Ticket.class, -1L, mode);
+            write.run();
+        }));
+        assertEquals(1, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void aTableOfIdsIsNoSeparateWrite() {
+        Code insert = () -> s.run(true, () -> entities.persist(new Ticket()));
+        join(insert);
+        runStep(insert);
+        assertRefused("writes outside", () -> join(() -> new UnseenWriteChecks(s, s).runApart(PROPAGATION_REQUIRES_NEW, insert)));
+    }
+
+    @Test
+    void anOutermostNestedTransactionTakesPart() throws Exception {
+        Guard guard = Guard.unsigned(s.jdbc().getDataSource());
+        Consumer<Code> inGuard = work -> Shop.call(() -> guard.consumeMessage("nested",
+                Map.of("Assent-Message-Id", UUID.randomUUID().toString())::get, (connection, call) -> Shop.run(work)));
+        for (Consumer<Code> scope : List.<Consumer<Code>>of(LibraryTest::join, LibraryTest::runStep, inGuard)) {
+            scope.accept(() -> nest(() -> {
+                write.run();
+                s.stock.add(account, 1, Way.JPA);
+            }));
+            assertThrows(RuntimeException.class, () -> scope.accept(() -> assertThrows(ArithmeticException.class,
+                    () -> nest(() -> {
+                        write.run();
+                        throw new ArithmeticException();
+                    }))));
+        }
+        s.run(false, () -> steps.run(store(() -> List.of(write, write).forEach(LibraryTest::nest)),
+                store(() -> nest(() -> add(-2)))));
+        assertRefused("PROPAGATION_REQUIRED", () -> runStep(() -> nest(() -> nest(write))));
+        assertRefused("PROPAGATION_REQUIRED", () -> runStep(() -> s.run(true, () -> nest(write))));
+        assertRefused("PROPAGATION_REQUIRED", () -> s.run(true, () -> nest(write)));
+        assertEquals(6, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void aRollbackNamesTheFirstFailure() {
+        UnexpectedRollbackException rollback = assertThrows(UnexpectedRollbackException.class, () -> s.run(true, () -> {
+            assertThrows(ArithmeticException.class, () -> steps.run(store(() -> Math.floorDiv(1, 0)), 0));
+            for (Code later : List.<Code>of(() -> s.call(s, write), () -> steps.run(0, 0))) {
+                String message = assertThrows(AssentException.class, later::run).getMessage();
+                assertTrue(message.contains("the step script has failed"), message);
+            }
+        }));
+        assertTrue(rollback.getMessage().contains("the step script has failed"), rollback.getMessage());
+        assertTrue(rollback.getCause() instanceof RollbackException);
+    }
+}
