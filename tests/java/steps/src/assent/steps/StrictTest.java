@@ -78,6 +78,15 @@ class StrictTest {
     private static final List<Situation> SITUATIONS = List.of(
             new Situation("two statements", DoubtfulWork.LOCAL_TRANSACTIONS, "several local", 2,
                     (s, a) -> s.call(s, () -> execute(s, a, "a write; a write"))),
+            new Situation("a query after the last write", null, null, 1, (s, a) -> {
+                s.jta.setIntendedWork(Set.of(DoubtfulWork.CACHES));
+                s.call(s, () -> execute(s, a, "a write; a read"));
+            }),
+            new Situation("a function after the last write", DoubtfulWork.LOCAL_TRANSACTIONS, "several local", 2,
+                    (s, a) -> s.call(s, () -> {
+                        execute(s, a, "a write");
+                        s.jdbc().queryForList("select add_one(?)", a);
+                    })),
             new Situation("REQUIRES_NEW", DoubtfulWork.SEPARATE_WRITES, "writes outside", 1,
                     (s, a) -> writeApart(s, a, PROPAGATION_REQUIRES_NEW)),
             new Situation("NOT_SUPPORTED", DoubtfulWork.SEPARATE_WRITES, "writes outside", 1,
@@ -246,6 +255,7 @@ class StrictTest {
         warning = start("true");
         refusing = start("all");
         int account = openAccount(POSTGRESQL);
+        Service.connect(POSTGRESQL).execute(Service.ADD_ONE);
         refusing.run(true, () -> refusing.call(refusing, () -> execute(refusing, account, "a write"))); // the property applies
     }
 
@@ -280,7 +290,6 @@ class StrictTest {
 
     @TestFactory
     Stream<DynamicTest> theRowsMatchTheListOfRefusedWork() {
-        Service.connect(POSTGRESQL).execute(Service.ADD_ONE);
         return LISTED.stream().map(situation -> dynamicTest(situation.name, () -> {
             int account = openAccount(POSTGRESQL, MARIADB);
             Code work = () -> situation.action.run(refusing, account);

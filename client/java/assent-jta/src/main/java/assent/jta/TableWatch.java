@@ -40,6 +40,9 @@ final class TableWatch {
     private static final Pattern MYSQL_BRIEF_LOCKS = Pattern.compile("(?i)(for share|share mode)|\\bget_lock");
     private static final Pattern POSTGRESQL_BRIEF_LOCKS = Pattern.compile("(?i)advisory_unlock");
     private static final Pattern LOCAL_SETTING = Pattern.compile(Jdbc.LEADING + "(?:set\\s+local\\b|select.*set_config.*true)");
+    /** This too only spares a warning: a query without such a name calls no function that could write. */
+    private static final Pattern MAY_CALL = Pattern.compile(
+            "(?i)\\b(?!(?:in|any|and|or|not|on|where|from|join|exists|count|sum|min|max|coalesce)\\b)\\w++[`\"]?\\s*+\\(");
     private static final Pattern BEGINS_AT = Pattern.compile("assent_at_(?:begin|enter)\\b", Pattern.CASE_INSENSITIVE);
     private static final String EXPLICIT_LOCKS = "select from pg_catalog.pg_locks where pid = pg_backend_pid() and (locktype = "
             + "'advisory' or mode in ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock') and locktype = 'relation') "
@@ -123,7 +126,8 @@ final class TableWatch {
             noteChange(TARGET.matcher(String.valueOf(sql)), changes);
         }
         boolean takesLock = isQuery && sql != null && LOCKS.matcher(sql).find();
-        transaction.countStatement(isQuery && !changes && !takesLock);
+        transaction.countStatement(isQuery && !changes && !takesLock && transaction.completion.isNested() && sql != null
+                && !MAY_CALL.matcher(sql).find());
         hasLocked |= takesLock;
         if (hasLocked && sql != null) {
             Matcher brief = (session.isPostgresql() ? POSTGRESQL_BRIEF_LOCKS : MYSQL_BRIEF_LOCKS).matcher(sql);
