@@ -571,6 +571,16 @@ def test_hooks_caches_and_routines_that_outlast_a_local_transaction(caller, serv
     service.server.run("drop function use_tenant")
 
 
+@for_services("fastapi-psycopg", "fastapi-asyncpg")
+def test_a_mounted_application_may_have_the_middleware_too(caller):
+    with pytest.raises(KeyError), caller.debit():
+        caller.http.post("/mounted/credit", params={"id": caller.account, "amount": 25}).raise_for_status()
+        raise KeyError
+    with caller.debit():
+        caller.http.post("/mounted/credit", params={"id": caller.account, "amount": 25})
+    assert caller.read_balances() == (75, 125)
+
+
 @for_services("fastapi-psycopg")
 def test_an_authentication_may_add_to_the_query(caller):
     def add_key(request):

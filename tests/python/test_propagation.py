@@ -119,6 +119,9 @@ class Service:
             return await resolve(self.run_hook(None))
 
         app.api_route("/hook", methods=["GET", "POST"])(call_async if stacks.is_async(driver) else lambda: self.run_hook(None))
+        (mounted := fastapi.FastAPI()).post("/credit")(credit_async if stacks.is_async(driver) else credit)
+        mounted.add_middleware(assent.fastapi.JoinMiddleware, engines={self.server.name: self.engine}, client=client, key=KEY)
+        app.mount("/mounted", mounted)
         app.add_middleware(lambda inner: functools.partial(self.surround, inner))
         with serve_asgi(app) as url:
             yield url

@@ -35,6 +35,7 @@ from ._unseen_writes import Policy, check_policy
 
 CALLBACK_THREADS = 40
 EXCEPTION_HANDLERS = "starlette.exception_handlers"
+JOINED = "assent.joined"  # in an ASGI scope
 
 
 def read_request(scope: Scope, body: bytes) -> Request:
@@ -167,7 +168,11 @@ class JoinMiddleware:
         try:
             if self._steps is not None and (found := PATH.search(scope["path"])):
                 await self._serve_callback(scope, receive, send, self._steps, found[1])
+            elif JOINED in scope:  # by the application on which this one is mounted
+                current.set(previous)
+                await self._app(scope, receive, send)
             elif TRANSACTION_HEADER in headers:
+                scope[JOINED] = True
                 async with self._admission:
                     with contextlib.ExitStack() as stack:
                         await self._serve_joined(scope, receive, send_and_record, stack)
