@@ -12,6 +12,8 @@ import pymysql
 import pytest
 import servers
 import sqlalchemy
+import sqlalchemy.orm
+import stacks
 from servers import execute
 
 import assent
@@ -337,3 +339,35 @@ def test_a_new_guard_row_locks_no_gap(mariadb):
                 execute(inner, insert, [f"{number + 1:0120}"])
                 inner.commit()
     assert mariadb.run("select count(*) from paged where state = 1")[0][0] == 600
+
+
+def test_a_write_in_a_with_clause_is_a_change(postgresql, caplog):
+    postgresql.run(f"insert into account values ('{(account := secrets.token_hex(8))}', 0)")
+    update = f"update account set balance = balance + 1 where id = '{account}' returning 1"
+    engine = stacks.Connection("psycopg", postgresql).create_engine()
+    for sql, report in (f"with u as ({update}) select * from u", ""), ("with u as (select 1) select * from u", "logged"):
+        with stacks.expect_report(report, "changed no row", caplog), engine.connect() as connection:
+            with UNSIGNED.enter(connection, make_request("action", secrets.token_hex(8))):
+                connection.exec_driver_sql(sql)
+    engine.dispose()
+    assert postgresql.balance(account) == 1
+
+
+def test_an_ignored_option_of_a_session_is_logged(postgresql, caplog):
+    engine = stacks.Connection("psycopg", postgresql).create_engine()
+    for level, report in ("READ COMMITTED", ""), ("SERIALIZABLE", "logged"):
+        with stacks.expect_report(report, "isolation_level is ignored", caplog), sqlalchemy.orm.Session(engine) as session:
+            with UNSIGNED.enter(session, make_request("action", secrets.token_hex(8))), pytest.warns(match="ignored"):
+                session.connection(execution_options={"isolation_level": level})
+    engine.dispose()
+
+
+def test_a_pipeline_belongs_inside_the_block(postgresql):
+    postgresql.run(f"insert into account values ('{(account := secrets.token_hex(8))}', 0)")
+    request = make_request("action", secrets.token_hex(8))
+    with contextlib.closing(postgresql.connect()) as connection:
+        with connection.pipeline(), pytest.raises(ValueError, match="enter pipeline"), UNSIGNED.enter(connection, request):
+            pass
+        with UNSIGNED.enter(connection, request), connection.pipeline():
+            connection.execute("update account set balance = 1 where id = %s", [account])
+    assert postgresql.balance(account) == 1

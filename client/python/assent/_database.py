@@ -429,7 +429,8 @@ class Psycopg(PostgreSql):
         factory: Any = psycopg.AsyncCursor if self.is_async else psycopg.Cursor
         cursor = factory(self.connection, row_factory=psycopg.rows.tuple_row)
         await resolve(cursor.execute(sql.replace("?", "%s"), values or None, prepare=False))
-        has_rows = cursor.pgresult.nfields  # `description` would look up the type of each column
+        # A pipeline has no result yet.  `description` would look up the type of each column.
+        has_rows = cursor.pgresult is not None and cursor.pgresult.nfields
         return await resolve(cursor.fetchall()) if has_rows else []
 
     def is_idle(self) -> bool:
@@ -444,6 +445,8 @@ class Psycopg(PostgreSql):
         return True
 
     async def has_transaction(self) -> bool:
+        if not self.is_closed() and getattr(self.connection.info, "pipeline_status", False):
+            raise ValueError("a pipeline would hide the errors of the commit: enter pipeline() inside the block")
         return not self.is_idle() and not self.is_closed()
 
     def is_autocommitting(self) -> bool:

@@ -2,7 +2,7 @@
 
 import contextlib
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from django.conf import settings
@@ -13,10 +13,17 @@ from ._blocking import is_blocking
 from ._database import ENDED, NO_ROLLBACK, DiscardOnInterruption, wrap_connection
 from ._django_hooks import Usage, blocks, commit_held_blocks, create_server, identify_database, stop_watching
 from ._errors import Error, wrap_hook_errors
+from ._foreign import query
 from ._local import Local
-from ._scope import current, log, outside
+from ._scope import current, log, outside, warn_once
 
 HELD = "_assent_held"
+SUSPENDED = "_assent_suspended"  # of a step's own connection: the driver's connection of its caller
+TENANT = "tenantSchema"  # in a step's payload
+OTHER_PATH = (
+    "a step within a transaction has a new connection, which lacks its caller's search_path and may change another "
+    "tenant's rows: set the path in a receiver of connection_created, or in the step and its callbacks"
+)
 CHANGED = (
     "a value that an on_commit() hook uses has changed since its atomic() ended, and in a joined request the hook runs "
     "only after the caller's commit: bind a copy with functools.partial()"
@@ -43,6 +50,17 @@ class DjangoLocal(Local):
 
     def _get_database_name(self) -> object:
         return self.handle.settings_dict["NAME"]
+
+    async def read_schemas(self) -> dict[str, str]:
+        wrapper = self.handle
+        wrapper.cursor().close()  # a backend may set the search path for each cursor
+        if has_tenants(wrapper):
+            return await super().read_schemas() | {TENANT: wrapper.schema_name}
+        if wrapper.vendor == "postgresql" and (suspended := getattr(wrapper, SUSPENDED, None)) is not None:
+            with contextlib.suppress(wrapper.Database.Error):  # the caller's transaction has failed
+                if query(suspended, "show search_path") != query(wrapper.connection, "show search_path"):
+                    warn_once(OTHER_PATH)
+        return await super().read_schemas()
 
     def has_snapshot(self) -> bool:
         return self.handle.vendor == "mysql" and self.handle.isolation_level in (None, "repeatable read")
@@ -215,7 +233,25 @@ def suspend_transactions(alias: str) -> Iterator[None]:
         for wrapper in connections.all(initialized_only=True):
             if ((wrapper is own and is_busy) or wrapper in blocks) and not is_in_test(wrapper):
                 stack.callback(connections.__setitem__, wrapper.alias, wrapper)
-                connections[wrapper.alias] = stack.enter_context(contextlib.closing(wrapper.copy()))
+                copy = connections[wrapper.alias] = stack.enter_context(contextlib.closing(wrapper.copy()))
+                setattr(copy, SUSPENDED, wrapper.connection)
+                if has_tenants(wrapper):
+                    copy.set_tenant(wrapper.tenant, wrapper.include_public_schema)
+        yield
+
+
+def has_tenants(wrapper: Any) -> bool:
+    """Whether it has the backend of django-tenants."""
+    return all(hasattr(wrapper, name) for name in ("set_tenant", "set_schema", "include_public_schema"))
+
+
+@contextlib.contextmanager
+def enter_tenant(alias: str, payload: Mapping[str, Any]) -> Iterator[None]:
+    """Give a callback the tenant of its step."""
+    with contextlib.ExitStack() as stack:
+        if TENANT in payload and has_tenants(wrapper := connections[alias]):
+            stack.callback(wrapper.set_tenant, wrapper.tenant, wrapper.include_public_schema)
+            wrapper.set_schema(payload[TENANT])
         yield
 
 

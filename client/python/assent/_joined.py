@@ -148,7 +148,7 @@ class JoinedRequest:
         scope, members = self.tx._scope, [member.local for member in self.tx._members]
         if self._request.method in SAFE_METHODS or scope.failure or has_work(scope):
             return
-        if any(local.has_called_routine for local in members):
+        if any(local.has_hidden_write for local in members):
             return
         has_later_work = any(local.has_hooks() or local.before_commit for local in members)
         if any(one.kind in ("failed statement", "write") for one in scope.effects[-1]):

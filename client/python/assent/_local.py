@@ -21,7 +21,7 @@ from ._late_tasks import watch_connection
 from ._local_settings import LocalSettings
 from ._savepoints import Effect, Markers, find_scope, follow_savepoints, parse_savepoints
 from ._scope import current, get_handler_scope, is_incidental
-from ._sql_text import calls_routine
+from ._sql_text import calls_routine, has_writing_clause
 from ._unseen_writes import WRITE, TableUsage, check_outside_rows
 
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
@@ -52,11 +52,14 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
     commands = parse_savepoints(sql)
     if (local := enlisted.get(id(driver))) is not None:
         local.has_called_routine |= calls_routine(sql)
+        local.has_hidden_write |= local.has_called_routine or has_writing_clause(sql)
         local.has_written |= is_write or local.has_called_routine
         # A first query that commits by itself, such as that for the user, leaves nothing behind but a snapshot.
         if not commands and local.is_between_transactions():
             local.transactions += bool(local.has_written or local.transactions or local.has_snapshot())
-        if is_write or local.has_called_routine:  # a function's settings also affect later queries
+        if is_write or (
+            local.has_hidden_write and local.has_written
+        ):  # a function's settings also affect later queries
             local.writing_transactions = local.transactions
         if local.written_tables is not None and (found := WRITE.match(str(sql).lstrip()[:200].lower())):
             local.written_tables[found[1]] = local.written_tables.get(found[1]) or found[0].startswith("update")
@@ -88,6 +91,7 @@ class Local:
         self.usage: TableUsage | None = None
         self.settings: LocalSettings | None = None  # of a joined request
         self.has_called_routine = self.has_written = False  # the second includes the first
+        self.has_hidden_write = False  # a query may have written, through a routine or a WITH clause
         self.transactions = 0  # of the handler of a joined request, in which each is only a savepoint
         self.writing_transactions = 0  # the same up to its last write
         self.is_autocommit = False  # the sessions of such a handler need no commit(), so they get no savepoint
@@ -119,6 +123,12 @@ class Local:
 
     def _get_database_name(self) -> object:
         return self.database.get_name()
+
+    async def read_schemas(self) -> dict[str, str]:
+        """What chooses the schema of the application's next statement, as members of a step's payload."""
+        sql = "select pg_catalog.current_schema() || ?"  # the value makes asyncpg return the row
+        row = await self.database.execute(sql, "") if self.database.HAS_SETTINGS else None
+        return {"schema": row[0]} if row and row[0] else {}
 
     def has_snapshot(self) -> bool:
         """Whether a plain read misses later commits, without an error at the write that follows."""
@@ -182,13 +192,13 @@ class Local:
 
         if self.usage is not None and not self.has_framework:
             self.usage.on_write = record_write
-            self.usage.on_routine = functools.partial(setattr, self, "has_called_routine", True)
+            self.usage.on_routine = functools.partial(setattr, self, "has_hidden_write", True)
         self._earlier_changes = database.count_changes()
 
     def may_have_written(self) -> bool:
         """In a way that is not among the effects.  Call it before the guard's own writes."""
         if self.has_framework or (self.markers is not None and self.markers.sees_statements):
-            return self.has_called_routine
+            return self.has_hidden_write
         return self._earlier_changes is None or self.database.count_changes() != self._earlier_changes
 
     def check_flushed(self) -> None:

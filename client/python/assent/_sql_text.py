@@ -11,11 +11,16 @@ EMPTY_ROWS = re.compile(r"[\s,().-]{32,}")
 ROUTINE_CALL = re.compile(
     r"\s*(?:(?:call|do)\b|select\s+(?:\*\s+from\s+)?(?!count\b|sum\b|max\b|pg_catalog\b)[\w.]+\s*\()", re.IGNORECASE
 )
+WRITING_CLAUSE = re.compile(r"\s*with\b.*?\(\s*(?:insert|update|delete|merge)\b", re.IGNORECASE | re.DOTALL)
 
 
 def strip_values(sql: str) -> str:
     """The statements of a program are then few and short."""
     return EMPTY_ROWS.sub(" ", VALUE.sub(lambda found: found[1] or " ", sql))
+
+
+def has_writing_clause(sql: object) -> bool:
+    return isinstance(sql, str) and WRITING_CLAUSE.match(sql) is not None
 
 
 def calls_routine(sql: object) -> bool:

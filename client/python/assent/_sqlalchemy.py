@@ -17,9 +17,16 @@ from ._database import ENDED, NO_COMMIT, Asyncpg, list_classes, wrap_connection
 from ._errors import Error, wrap_hook_errors
 from ._handler import current_handler
 from ._local import HAS_TRANSACTION, Local
-from ._scope import check_abandoned
+from ._scope import check_abandoned, warn_once
 from ._sqlalchemy_hooks import create_server, identify_database
-from ._sqlalchemy_internals import call_after_commit, has_after_commit, mute_after_commit, prepare_commit
+from ._sqlalchemy_internals import (
+    Connect,
+    call_after_commit,
+    has_after_commit,
+    intercept_connect,
+    mute_after_commit,
+    prepare_commit,
+)
 from ._sqlalchemy_rollbacks import has_pending_changes
 
 T = TypeVar("T")
@@ -94,6 +101,11 @@ class ConnectionLocal(Local):
 
     def _get_database_name(self) -> object:
         return self._connection.engine.url.database
+
+    async def read_schemas(self) -> dict[str, str]:
+        names = self._connection.get_execution_options().get("schema_translate_map") or {}
+        translated = {"translatedSchemas": " ".join(sorted(map(str, names.values())))} if names else {}
+        return await super().read_schemas() | translated
 
     def has_snapshot(self) -> bool:
         level = self._connection.get_execution_options().get("isolation_level")
@@ -225,6 +237,17 @@ class SessionLocal(ConnectionLocal):
             session.connection({"bind": self._connection})  # which from now on also stands for its engine
         finally:
             session.join_transaction_mode = mode
+        intercept_connect(self._transaction, self._check_options)
+
+    def _check_options(self, connect: Connect, bind: Any, options: Any) -> Connection:
+        """Without the block, they would have applied if the session had not run a statement yet."""
+        known = {
+            "isolation_level": self._connection.default_isolation_level,
+            **self._connection.get_execution_options(),
+        }
+        for name in (name for name, value in (options or {}).items() if known.get(name) != value):
+            warn_once(f"a session's option {name} is ignored, because its block has begun: set it on the engine")
+        return connect(bind, options)
 
     async def begin(self, is_fenced: bool = False, prepared_id: str = "") -> None:
         await super().begin(is_fenced, prepared_id)

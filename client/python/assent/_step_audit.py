@@ -21,7 +21,7 @@ traced: collections.Counter[Declaration] = collections.Counter()
 
 
 def record_tables(branch: str, local: Local) -> None:
-    if local.written_tables and not local.has_called_routine:
+    if local.written_tables and not local.has_hidden_write:
         written[branch] = frozenset(local.written_tables)
         if len(written) > STEPS_MAX:
             written.popitem(last=False)

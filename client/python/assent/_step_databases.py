@@ -8,7 +8,7 @@ from typing import Any
 
 from . import _values
 from ._blocking import is_blocking, resolve, shield
-from ._database import Database, list_classes
+from ._database import list_classes
 from ._foreign import read_error_code
 from ._local import open_owned
 from ._scope import background
@@ -98,20 +98,14 @@ def name_database(database: object, handle: Any) -> str | None:
     return None
 
 
-async def read_schema(database: Database) -> str:
-    """Of PostgreSQL.  The value makes asyncpg return the row."""
-    row = await database.execute("select pg_catalog.current_schema() || ?", "") if database.HAS_SETTINGS else None
-    return (row and row[0]) or ""
-
-
 @contextlib.asynccontextmanager
-async def open_handle(database: Any) -> AsyncIterator[Any]:
-    """Yield something that `open_local()` takes."""
+async def open_handle(database: Any, payload: Mapping[str, Any] | None = None) -> AsyncIterator[Any]:
+    """Yield something that `open_local()` takes.  A callback passes the payload of its step."""
     if isinstance(database, DjangoAlias):
-        from ._django import suspend_transactions
+        from ._django import enter_tenant, suspend_transactions
 
         alias = database.alias() if callable(database.alias) else database.alias
-        with suspend_transactions(alias), background.watch(alias):
+        with suspend_transactions(alias), enter_tenant(alias, payload or {}), background.watch(alias):
             yield alias
         return
     opened = open_session(database)

@@ -47,7 +47,6 @@ from ._step_databases import (
     is_missing_table,
     name_database,
     open_handle,
-    read_schema,
     restore_timezone,
     store_timezone,
 )
@@ -395,8 +394,7 @@ class Steps:
             if (identity := await read_identity(local.database, self._table)) is None:
                 raise MissingIdentity
             execution._payload["identity"] = identity
-            if schema := await read_schema(local.database):
-                execution._payload["schema"] = schema
+            execution._payload |= await local.read_schemas()
             step_scope.step = await tx._register_step(execution)
             return make_plain(step_scope.step)
 
@@ -492,16 +490,18 @@ class Steps:
         scope.refuses_all = self._refuses_all
         with self._restore_context(context), zone, enter_scope(scope):
             async with (
-                open_handle(declaration.database) as handle,
+                open_handle(declaration.database, payload) as handle,
                 self._guard(declaration, handle, call, deadline) as work,
             ):
-                if work.verdict == "EMPTY":
+                theirs = {name: payload[name] for name in ("schema", "translatedSchemas") if name in payload}
+                lost = dict(theirs.items() - (await work.local.read_schemas()).items()) if theirs else {}
+                if work.verdict == "EMPTY" or (work.verdict == "RUN" and "translatedSchemas" in lost):
                     await self._check_database(payload, name_database(declaration.database, handle), work.local)
                 if work.verdict == "RUN" and body.get("resultKind", "JSON") != "JSON":
                     raise Error("BUSY", "the step has committed, but this call does not have its result yet")
                 if work.verdict == "RUN" and call.op == "confirm":
                     await lock_confirms(work.local.database, self._table, call.xid)
-                if "schema" in payload and payload["schema"] != await read_schema(work.local.database):
+                if lost:
                     warn_once(OTHER_SCHEMA.format(declaration.name))
                 if declaration.runs_callback(work.verdict):
                     await invoke(declaration, call.op, work, stored)
@@ -512,7 +512,7 @@ class Steps:
             raise Refused(f"{work.verdict}: {REFUSALS[work.verdict]}")
 
     async def _check_database(self, payload: Mapping[str, Any], name: str | None, local: Local) -> None:
-        """Without its guard row, a step has either not committed, or has done so elsewhere."""
+        """Without its guard row, a step has either not committed, or has done so elsewhere.  Schemas may share one."""
         theirs, identity = payload.get("database"), payload.get("identity")
         if theirs and theirs != name:  # a copy of a database has the same identity
             problem = f"the database {theirs}, but this callback uses {name}"
