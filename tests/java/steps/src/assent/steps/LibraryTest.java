@@ -31,6 +31,8 @@ import jakarta.persistence.Table;
 import jakarta.persistence.TableGenerator;
 import jakarta.persistence.Version;
 import jakarta.transaction.RollbackException;
+import java.sql.Connection;
+import java.sql.SQLException;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
@@ -39,6 +41,9 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.FutureTask;
 import java.util.function.Consumer;
+import org.apache.ibatis.annotations.CacheNamespace;
+import org.apache.ibatis.annotations.Select;
+import org.apache.ibatis.annotations.Update;
 import org.jdbi.v3.core.Jdbi;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
@@ -47,6 +52,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.ValueSource;
+import org.mybatis.spring.SqlSessionFactoryBean;
+import org.mybatis.spring.SqlSessionTemplate;
+import org.springframework.dao.DataAccessException;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.scheduling.TaskScheduler;
 import org.springframework.scheduling.config.FixedRateTask;
@@ -54,8 +62,9 @@ import org.springframework.scheduling.config.ScheduledTaskRegistrar;
 import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
+import org.springframework.web.client.RestTemplate;
 
-/** What Jdbi, Hibernate and Spring do by themselves within a transaction, with {@code assent.strict=all}. */
+/** What Jdbi, MyBatis, Hibernate and Spring do by themselves within a transaction, with {@code assent.strict=all}. */
 class LibraryTest {
     private static Service s;
     private static EntityManagerFactory unit;
@@ -86,6 +95,15 @@ class LibraryTest {
         public void undo(int script, int undoScript) {
             Shop.runScript(undoScript);
         }
+    }
+
+    @CacheNamespace
+    interface CachedBalances {
+        @Select("select balance from account where id = #{id}")
+        long read(int id);
+
+        @Update("update account set balance = #{balance} where id = #{id}")
+        void write(int id, long balance);
     }
 
     @BeforeAll
@@ -136,6 +154,69 @@ class LibraryTest {
         s.jta.setIntendedWork(Set.of(kind));
         assertWarns(s, null, () -> s.run(true, work));
         assertEquals(4, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void theSecondLevelCacheOfMyBatisKeepsNoWrongRow() throws Exception {
+        SqlSessionFactoryBean factory = new SqlSessionFactoryBean();
+        factory.setDataSource(s.jdbc().getDataSource());
+        factory.getObject().getConfiguration().addMapper(CachedBalances.class);
+        CachedBalances mapper = new SqlSessionTemplate(factory.getObject()).getMapper(CachedBalances.class);
+        Code credit = () -> mapper.write(account, mapper.read(account) + 1);
+        Code creditAndRead = () -> s.run(true, () -> {
+            credit.run();
+            mapper.read(account);
+        });
+        for (boolean commits : List.of(true, false, true)) {
+            s.run(commits, () -> {
+                mapper.read(account);
+                steps.run(store(credit), store(() -> mapper.write(account, mapper.read(account) - 1)));
+            });
+        }
+        assertEquals(List.of(2L, 2L), List.of(readBalance(POSTGRESQL, account), mapper.read(account)));
+        assertWarns(s, "second-level cache", () -> s.run(false, () -> s.call(s, creditAndRead)));
+        assertEquals(2, mapper.read(account));
+        assertThrows(UnexpectedRollbackException.class, () -> s.run(true, () -> {
+            creditAndRead.run();
+            assertThrows(DataAccessException.class, () -> s.jdbc().execute("select 1 / 0"));
+        }));
+        assertEquals(2, mapper.read(account));
+    }
+
+    private static void chooseSchemas(String... names) throws SQLException {
+        try (Connection connection = s.jdbc().getDataSource().getConnection()) {
+            for (String name : names) {
+                connection.setSchema(name);
+            }
+        }
+    }
+
+    @Test
+    void theSchemaOfAClosedConnectionIsReported() {
+        assertWarns(s, null, () -> s.run(true, () -> {
+            chooseSchemas("pg_catalog", "public");
+            add(0);
+        }));
+        checkListed(DoubtfulWork.SCHEMAS, "a closed connection", () -> {
+            chooseSchemas("pg_catalog");
+            s.jdbc().update("update public.account set balance = balance + 1 where id = ?", account);
+        });
+    }
+
+    @Test
+    void aStepWithoutTheSearchPathOfItsCallerIsReported() {
+        checkListed(DoubtfulWork.SCHEMAS, "caller's search path", () -> {
+            s.jdbc().execute("set local search_path = tenant, public");
+            steps.run(store(write), store(() -> add(-1)));
+        });
+    }
+
+    @Test
+    void aFilterCanSuspendARequestAfterOpenInViewHasEnded() {
+        int after = store(() -> new UnseenWriteChecks(s, s).runApart(PROPAGATION_REQUIRES_NEW, () -> { }));
+        s.run(true, () -> s.context.getBean(RestTemplate.class).postForEntity(
+                s.url + "/run/" + store(() -> s.stock.add(account, 1, Way.JPA)) + "?after=" + after, null, String.class));
+        assertEquals(1, readBalance(POSTGRESQL, account));
     }
 
     @Test

@@ -213,14 +213,17 @@ class ParticipantTest {
         log.setLevel(Level.WARNING);
         log.setFilter(entry -> !(entry.getMessage().startsWith("A request to") && paths.add("" + entry.getParameters()[0])));
         try {
-            callTwice(port, "action", "nothing", 0);
-            callTwice(port, "try", "nothing", 0);
+            callTwice(port, "compensate", "nothing", 0);
+            for (String route : List.of("action", "action", "try")) {
+                HTTP.send(HttpRequest.newBuilder(URI.create("http://127.0.0.1:" + port + "/" + route + "/unguarded/0"))
+                        .POST(HttpRequest.BodyPublishers.noBody()).build(), HttpResponse.BodyHandlers.discarding());
+            }
             Service.await("a warning for each route", () -> paths.size() >= 2);
         } finally {
             log.setFilter(null);
             log.setLevel(level);
         }
-        assertEquals(List.of("/action/nothing/0", "/try/nothing/0"), paths.stream().sorted().toList());
+        assertEquals(List.of("/action/unguarded/0", "/try/unguarded/0"), paths.stream().sorted().toList());
     }
 
     private static void checkFailedCallback(int port) throws Exception {

@@ -154,6 +154,17 @@ class Shop {
         return first;
     }
 
+    /** It runs within a joined request, but after open-in-view has ended. */
+    @Bean
+    Filter lastFilter() {
+        return (request, response, chain) -> {
+            chain.doFilter(request, response);
+            if (request.getParameter("after") != null) {
+                runScript(Integer.parseInt(request.getParameter("after")));
+            }
+        };
+    }
+
     @Bean
     @ConditionalOnProperty(name = "shop.tenants", matchIfMissing = true)
     StepContext tenant() {

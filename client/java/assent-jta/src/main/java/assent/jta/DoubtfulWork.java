@@ -8,7 +8,7 @@ public enum DoubtfulWork {
     LOCAL_TRANSACTIONS,
     /** A joined request, a step, a callback, a guarded call or an AT branch writes outside its transaction. */
     SEPARATE_WRITES,
-    /** A joined request writes in a service that has Spring's caches. */
+    /** A joined request writes in a service that has the caches of Spring or MyBatis. */
     CACHES,
     /** A lock in one database may end before the work that it protects is visible in another. */
     LOCKS,
@@ -27,7 +27,9 @@ public enum DoubtfulWork {
     /** Jdbi runs a transaction within a JTA transaction, and so does not roll back after an exception. */
     JDBI_TRANSACTIONS,
     /** The commit writes the changes of a session that the application has closed without a flush. */
-    CLOSED_SESSIONS;
+    CLOSED_SESSIONS,
+    /** The choice of a schema or database outlasts its connection, or does not reach a step. */
+    SCHEMAS;
 
     /** Not part of the API. Its name in a property. */
     public String formatName() {

@@ -65,7 +65,10 @@ final class Handle implements InvocationHandler {
             throw (name.equals("commit") || name.equals("setAutoCommit")) && !lease.isReleased() ? lease.refuseCommit(e) : e;
         }
         Class<?> type = method.getReturnType();
-        if (Statement.class.isAssignableFrom(type)) {
+        if (name.equals(lease.isPostgresql() ? "setSchema" : "setCatalog")) {
+            lease.noteSchema(target, args[0]);
+        } else if (Statement.class.isAssignableFrom(type)) {
+            lease.checkSchema();
             result = routeCheck.protect((Framework.Tracked) self, result, type, Jdbc.findSql(null, args));
         }
         return wrap(result, type, self, self);

@@ -129,6 +129,8 @@ final class Pool {
         private final Map<String, String> evidence = new HashMap<>();
         private Branch branch;
         private Savepoints savepoints;
+        /** The application's connection that has chosen the current schema or catalog, or null. */
+        private Connection schemaHandle;
         private String role;
         private boolean votedAsAt;
         private String database;
@@ -147,7 +149,7 @@ final class Pool {
             this.fence = new Fence(session);
             this.writeWatch = session.isMysql() ? new WriteWatch(session) : null;
             this.tables = new TableWatch(jta, session, transaction, resource, writeWatch);
-            this.stepChecks = new StepChecks(session, tables, transaction, resource);
+            this.stepChecks = new StepChecks(jta, session, tables, transaction, resource);
         }
 
         private void start(ConnectionWrapper borrowed) throws SQLException, SystemException {
@@ -263,6 +265,22 @@ final class Pool {
                     + "a JTA transaction. That was refused, but Spring commits the work so far if a checked exception ends the "
                     + "method. Remove that commit");
             return refusal;
+        }
+
+        void noteSchema(Connection handle, Object name) throws SQLException {
+            schemaHandle = session.isInitialSchema(name) ? null : handle;
+        }
+
+        /** Another pool would have reset the connection when it was closed. */
+        void checkSchema() throws SQLException {
+            if (schemaHandle != null && schemaHandle.isClosed()) {
+                jta.reportListedDoubt(DoubtfulWork.SCHEMAS, "a statement at " + resource.name() + " uses the schema or catalog "
+                        + "of a closed connection, because a transaction has only one. Restore it before close()");
+            }
+        }
+
+        boolean mayHaveChangedSchema() {
+            return session.mayHaveChangedSchema();
         }
 
         void reportJdbiTransaction() {

@@ -19,6 +19,7 @@ import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.Arrays;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.IdentityHashMap;
@@ -74,6 +75,7 @@ final class Session implements InvocationHandler {
     private boolean opaque;
     private boolean exposed;
     private boolean changedSchema;
+    private boolean namedSearchPath;
     private volatile Pool.Lease lease;
     private volatile Statement running;
     private volatile boolean cancelled;
@@ -190,6 +192,17 @@ final class Session implements InvocationHandler {
         return changedSchema;
     }
 
+    /** The same, but also for the current transaction only. */
+    boolean mayHaveChangedSchema() {
+        return changedSchema || namedSearchPath;
+    }
+
+    /** Whether this argument of {@code setCatalog} or {@code setSchema} returns to the state after the login. */
+    boolean isInitialSchema(Object name) throws SQLException {
+        return name == null || name.equals(catalog)
+                || schemas != null && Arrays.asList((Object[]) schemas.getArray()).contains(name);
+    }
+
     /** Whether the borrower has added statements to a batch and not executed it. */
     boolean hasUnsentBatch() {
         return !unsentBatches.isEmpty();
@@ -224,6 +237,7 @@ final class Session implements InvocationHandler {
         opaque = false;
         exposed = false;
         changedSchema = false;
+        namedSearchPath = false;
     }
 
     /** Refuses all further statements. Returns whether one is still running. */
@@ -469,6 +483,7 @@ final class Session implements InvocationHandler {
         opaque |= several;
         boolean changes = CHANGES_SESSION.matcher(sql).lookingAt();
         changedBySql |= several || changes;
+        namedSearchPath |= sql.contains("search_path");
         changedSchema |= changes && CHANGES_SCHEMA.matcher(sql).find();
     }
 

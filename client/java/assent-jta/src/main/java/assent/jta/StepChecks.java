@@ -16,6 +16,7 @@ import java.util.regex.Pattern;
 final class StepChecks {
     private static final Pattern UNDOES = Pattern.compile(Jdbc.LEADING + "rollback\\b");
 
+    private final AssentJta jta;
     private final Session session;
     private final TableWatch tables;
     private final GlobalTransaction transaction;
@@ -35,7 +36,8 @@ final class StepChecks {
     record Use(Resource resource, Map<String, Boolean> tables, long statements, Doubt doubt) {
     }
 
-    StepChecks(Session session, TableWatch tables, GlobalTransaction transaction, Resource resource) {
+    StepChecks(AssentJta jta, Session session, TableWatch tables, GlobalTransaction transaction, Resource resource) {
+        this.jta = jta;
         this.session = session;
         this.tables = tables;
         this.transaction = transaction;
@@ -90,6 +92,10 @@ final class StepChecks {
         }
         for (GlobalTransaction caller : step.listSuspended()) {
             Pool.Lease lease = caller.completion.findLease(resource);
+            if (lease != null && lease.mayHaveChangedSchema() && !session.mayHaveChangedSchema()) {
+                jta.reportListedDoubt(DoubtfulWork.SCHEMAS, "a step has its own connection to " + resource.name() + ", which "
+                        + "lacks its caller's search path or database. Choose that in the step and its callbacks too");
+            }
             long earlier = lease == null ? 0 : lease.tables().countStatements();
             if (lease != null || caller.holdsEntities) {
                 caller.stepUses.add(new Use(resource, tables.listTables(wrote), earlier, step.doubt()));

@@ -2,6 +2,7 @@ package assent.spring;
 
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
+import assent.spring.web.JoinedSynchronizations;
 import assent.spring.web.SpringInternals;
 import jakarta.transaction.NotSupportedException;
 import jakarta.transaction.RollbackException;
@@ -68,6 +69,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     protected Object doGetTransaction() {
         jta.checkCaller();
         jta.framework().workerWrites().noteTransaction();
+        JoinedSynchronizations.dropEndedResources();
         return super.doGetTransaction();
     }
 
@@ -175,6 +177,9 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     protected void prepareForCommit(DefaultTransactionStatus status) {
         if (findParticipation(status) != null) {
             return;
+        }
+        if (status.isNewTransaction()) {
+            Mappers.evictLater(false);
         }
         if (isInJoinedRequest(status)) {
             JoinedMethods.find(jta, beans).leave(status);

@@ -2,6 +2,7 @@ package assent.spring;
 
 import assent.client.AssentException;
 import assent.jta.AssentJta;
+import assent.jta.DoubtfulWork;
 import assent.jta.internal.Framework;
 import assent.jta.internal.WorkerWrites;
 import assent.jta.internal.WriteRule;
@@ -65,7 +66,10 @@ record SpringFramework(AssentJta jta, String localManager, boolean sideManager, 
 
     @Override
     public void noteJoinedWrite() {
-        Mappers.clearCaches();
+        if (Mappers.clearCaches()) {
+            jta.reportListedDoubt(DoubtfulWork.CACHES, "a joined request writes, but MyBatis's second-level cache does not wait "
+                    + "for the commit, so others may fill it with the old rows. Do not cache what joined requests change");
+        }
     }
 
     @Override

@@ -51,7 +51,8 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
                 || findProvenVote(request) != null) {
             return false;
         }
-        if (propagation != null && required.isEmpty() && !AssentPropagation.isSafe(request.getMethod())) {
+        if (propagation != null && required.isEmpty() && !AssentPropagation.isSafe(request.getMethod())
+                && request.getHeader("Assent-Op") == null) { // a participant's call is meant to commit by itself
             request.setAttribute(JoinListener.AT_END, (Runnable) () -> warnOfRoute(request));
         }
         return true;

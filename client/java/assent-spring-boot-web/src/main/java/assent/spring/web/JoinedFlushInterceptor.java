@@ -21,9 +21,11 @@ final class JoinedFlushInterceptor implements WebMvcConfigurer, HandlerIntercept
     @Override
     public void afterCompletion(HttpServletRequest request, HttpServletResponse response, Object handler, Exception error) {
         if (request.getAttribute(JoinedSynchronizations.ATTRIBUTE) instanceof JoinedSynchronizations synchronizations
-                && request.getDispatcherType() == DispatcherType.REQUEST && error == null
-                && JoinedResponse.isSuccess(response.getStatus())) {
-            synchronizations.flush();
+                && request.getDispatcherType() == DispatcherType.REQUEST) {
+            if (error == null && JoinedResponse.isSuccess(response.getStatus())) {
+                synchronizations.flush();
+            }
+            synchronizations.leaveHandler();
         }
     }
 }

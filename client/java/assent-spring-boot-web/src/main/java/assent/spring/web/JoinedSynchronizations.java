@@ -28,6 +28,7 @@ public final class JoinedSynchronizations implements AutoCloseable {
     private final boolean isRequired;
     private Exception handlerException;
     private RuntimeException failure;
+    private boolean hasLeftHandler;
     private boolean completing;
     private boolean voted;
 
@@ -49,6 +50,25 @@ public final class JoinedSynchronizations implements AutoCloseable {
                 }
             }
         }
+    }
+
+    /**
+     * Open-in-view ends before the request's transaction. Spring could not suspend that transaction afterwards, as for a filter
+     * that stores a session, because the synchronization of the closed entity manager remains.
+     */
+    public static void dropEndedResources() {
+        if (TransactionSynchronizationManager.getResource(JoinedSynchronizations.class) instanceof JoinedSynchronizations own
+                && own.hasLeftHandler && !own.completing && TransactionSynchronizationManager.isSynchronizationActive()) {
+            List<TransactionSynchronization> all = TransactionSynchronizationManager.getSynchronizations();
+            TransactionSynchronizationManager.clearSynchronization();
+            TransactionSynchronizationManager.initSynchronization();
+            all.stream().filter(each -> !own.hooks.hasLostResource(each))
+                    .forEach(TransactionSynchronizationManager::registerSynchronization);
+        }
+    }
+
+    void leaveHandler() {
+        hasLeftHandler = true;
     }
 
     /** Writes pending changes. Call it while the handler's entity manager, user and tenant are still those of the thread. */

@@ -7,7 +7,9 @@ import org.springframework.transaction.event.TransactionPhase;
 import org.springframework.transaction.event.TransactionalApplicationListener;
 import org.springframework.transaction.interceptor.RuleBasedTransactionAttribute;
 import org.springframework.transaction.interceptor.TransactionAttribute;
+import org.springframework.transaction.support.ResourceHolderSynchronization;
 import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 
@@ -19,8 +21,8 @@ public final class SpringInternals {
     /** From here to the transaction interceptor, with one to spare for a manager that delegates. */
     private static final int COMMIT_FRAMES = 6;
 
-    /** The fields of Spring's synchronizations that say what they would do after a commit. {@code jms} is null without JMS. */
-    public record Hooks(Field listener, Field jms) {
+    /** The fields of Spring's synchronizations that say what they belong to and would do. {@code jms} is null without JMS. */
+    public record Hooks(Field listener, Field jms, Field resourceKey) {
         /** Throws if this version of Spring lacks one. */
         public static Hooks resolve() {
             return new Hooks(
@@ -28,7 +30,14 @@ public final class SpringInternals {
                             TransactionalApplicationListener.class),
                     !ClassUtils.isPresent("org.springframework.jms.connection.ConnectionFactoryUtils", LOADER) ? null
                             : findField("org.springframework.jms.connection.ConnectionFactoryUtils$JmsResourceSynchronization",
-                                    "transacted", boolean.class));
+                                    "transacted", boolean.class),
+                    findField(ResourceHolderSynchronization.class.getName(), "resourceKey", Object.class));
+        }
+
+        boolean hasLostResource(TransactionSynchronization synchronization) {
+            return synchronization instanceof ResourceHolderSynchronization
+                    && synchronization.getClass().getSimpleName().equals("TransactionalEntityManagerSynchronization")
+                    && !TransactionSynchronizationManager.hasResource(ReflectionUtils.getField(resourceKey, synchronization));
         }
 
         public boolean dependsOnOutcome(TransactionSynchronization synchronization) {
