@@ -571,6 +571,30 @@ def test_hooks_caches_and_routines_that_outlast_a_local_transaction(caller, serv
     service.server.run("drop function use_tenant")
 
 
+@for_services("django-wsgi")
+def test_a_package_that_follows_atomic_learns_of_a_commit_or_is_named(caller, service, monkeypatch, caplog):
+    @functools.wraps(original := django.db.transaction.Atomic.__exit__)
+    def observe(atomic, kind, *details):  # as django-cachalot does
+        ends.append(kind is None)
+        original(atomic, kind, *details)
+
+    ends = []
+    with expect_report("", "follows Django's atomic()", caplog), caller.debit():
+        caller.credit()
+    monkeypatch.setattr(django.db.transaction.Atomic, "__exit__", observe)
+    with expect_report("logged", f"{__name__} follows Django's atomic()", caplog), caller.debit():
+        caller.credit()
+    for commits in True, False:
+        with expect_report("", "follows Django's", caplog), contextlib.suppress(KeyError), caller.client.transaction() as tx:
+            tx.join(service.server.name, "joined")
+            DjangoAccount.objects.using("joined").filter(id=caller.account).update(balance=1)
+            if not commits:
+                raise KeyError
+        assert ends[-1] is commits
+    connections["joined"].close()
+    del connections["joined"]
+
+
 @for_services("fastapi-psycopg", "fastapi-asyncpg")
 def test_a_mounted_application_may_have_the_middleware_too(caller):
     with pytest.raises(KeyError), caller.debit():

@@ -18,11 +18,16 @@ from ._local import Local
 from ._scope import current, log, outside, warn_once
 
 HELD = "_assent_held"
+OWN_PACKAGES = "", "django", __package__
 SUSPENDED = "_assent_suspended"  # of a step's own connection: the driver's connection of its caller
 TENANT = "tenantSchema"  # in a step's payload
 OTHER_PATH = (
     "a step within a transaction has a new connection, which lacks its caller's search_path and may change another "
     "tenant's rows: set the path in a receiver of connection_created, or in the step and its callbacks"
+)
+UNOBSERVED = (
+    "{} follows Django's atomic(), but does not learn when the cluster commits a joined request or rolls back an AT "
+    "branch, so its cache may keep wrong rows: do not cache the tables that those change"
 )
 CHANGED = (
     "a value that an on_commit() hook uses has changed since its atomic() ended, and in a joined request the hook runs "
@@ -41,6 +46,7 @@ class DjangoLocal(Local):
         self._hooks: list[Any] = []
         self._earlier_hooks = len(wrapper.run_on_commit)
         self._usage = Usage()
+        self._has_committed_branch = False
         self.source = identify_database(wrapper)
         # As for atomic(durable=True), the transaction of a TestCase does not count.
         self._is_in_test = bool(wrapper.atomic_blocks) and wrapper.atomic_blocks[-1]._from_testcase
@@ -111,6 +117,9 @@ class DjangoLocal(Local):
             raise Error("CONFLICT", ENDED)
         if self.handle.atomic_blocks[-1:] != [self._atomic]:
             raise Error("CONFLICT", "an atomic() that was entered inside the block is still open")
+        is_finished_by_cluster = self._usage.is_shared or (self.database.is_fenced and not self.database.prepared_id)
+        if is_finished_by_cluster and self.has_written and (package := find_atomic_observer()):
+            warn_once(UNOBSERVED.format(package))
 
     def has_hooks(self) -> bool:
         return bool(self.handle.run_on_commit)
@@ -173,6 +182,7 @@ class DjangoLocal(Local):
         self._hooks = [] if self._is_in_test else self.handle.run_on_commit
         if self.database.is_fenced:
             await super().commit()
+            self._has_committed_branch = True
         else:
             async with DiscardOnInterruption(self.database):
                 self._exit_atomic(commits=True)
@@ -194,12 +204,23 @@ class DjangoLocal(Local):
         if self._atomic is not None:
             with contextlib.suppress(Exception):  # Django has then closed the connection, and failed to open another
                 async with DiscardOnInterruption(self.database):
-                    self._exit_atomic(commits=False)
+                    self._exit_atomic(commits=self._has_committed_branch)  # a cache of queries may be listening
 
     async def conclude(self, is_committed: bool) -> None:
         for _, hook, is_robust in self._hooks if is_committed else ():
             with wrap_hook_errors():
                 self.handle.on_commit(hook, is_robust)  # outside a transaction, it runs at once
+
+
+def find_atomic_observer() -> str | None:
+    """The package, such as django-cachalot, that has replaced the end of atomic()."""
+    method: object = transaction.Atomic.__exit__
+    while method is not None:
+        package = str(getattr(method, "__globals__", {}).get("__name__", "")).partition(".")[0]
+        if package not in OWN_PACKAGES:
+            return package
+        method = getattr(method, "__wrapped__", None)
+    return None
 
 
 def is_in_test(wrapper: Any) -> bool:
