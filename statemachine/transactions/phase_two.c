@@ -8,7 +8,8 @@
  *   as registered       of Seata's clients: forward to commit, with branches of type AT all at once;
  *                       reverse to roll back.  The cursor is behind the last branch when none is left
  *                       that others could wait for
- *   declared steps      are cancelled as in reverse, beside the other branches (step.h)
+ *   declared steps      are cancelled as in reverse, and may be confirmed as in forward, beside the other
+ *                       branches (step.h)
  *
  * A branch with nothing to call counts as done from the decision on.  A decision writes work
  * and no branch rows: until its first report a branch's progress follows from the head
@@ -72,7 +73,8 @@ bool phase_two_aside(const struct txn *t, const struct branch_plan *plan)
 /* Do the calls go in the order of registration, and not against it? */
 static bool goes_up(const struct txn *t)
 {
-    return t->order == TXN_FORWARD || (t->order == TXN_REGISTERED && phase_two_op(t) == SM_OP_CONFIRM);
+    return t->order == TXN_FORWARD ||
+           ((t->order == TXN_REGISTERED || t->orders_confirms) && phase_two_op(t) == SM_OP_CONFIRM);
 }
 
 /* The next branch with something to call, from `i` on in the transaction's order, is due. */

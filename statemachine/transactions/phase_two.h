@@ -14,7 +14,7 @@ int64_t phase_two_due_us(const struct txn *t);
  * have seen its work, and its locks would last for as long as any of their services is down. */
 bool phase_two_is_released(const struct txn *t, const struct branch_plan *plan);
 /* Is the branch called at once, beside those that wait for each other?  That holds for the released ones, for
- * all but the declared steps of a parallel rollback, and for Seata's branches of type AT at a commit, because
+ * all but the declared steps of a parallel transaction, and for Seata's branches of type AT at a commit, because
  * those have committed already, and only forget how to take it back. */
 bool phase_two_aside(const struct txn *t, const struct branch_plan *plan);
 /* It is decided for rollback and has children: make only the released branches due.  Does not save. */

@@ -99,6 +99,29 @@ static void mark_path(struct apply *a, const struct step_path *path)
     }
 }
 
+/* The URL without its last segment, which is the name of the step. */
+static struct assent_bytes find_service(const struct branch_plan *plan)
+{
+    struct assent_bytes url = plan->url[SM_OP_CONFIRM];
+    while (url.size > 0 && url.base[url.size - 1] != '/')
+        url.size--;
+    return url;
+}
+
+/* Has the service of this TCC step an earlier one?  Among very many branches, that is assumed. */
+static bool shares_service(struct apply *a, struct assent_bytes xid, const struct txn *owner,
+                           const struct branch_plan *plan)
+{
+    enum { BRANCHES_SEARCHED_MAX = 100 };
+    for (uint32_t i = 0; i < owner->branches && i < BRANCHES_SEARCHED_MAX; i++) {
+        struct branch_plan earlier;
+        if (branch_plan_load_head(a->txn, xid, i, &earlier) && earlier.is_step &&
+            bytes_equal(find_service(&earlier), find_service(plan)))
+            return true;
+    }
+    return owner->branches > BRANCHES_SEARCHED_MAX;
+}
+
 /* A name that exists is refused whatever its content: that is how a service finds a repeated request. */
 int txn_step(struct apply *a)
 {
@@ -119,6 +142,9 @@ int txn_step(struct apply *a)
         return refuse(a, ASSENT_LIMIT, "the transaction has %d branches", ASSENT_BRANCHES_MAX);
     mark_path(a, &path);
     owner.steps = true;
+    if (a->level >= LEVEL_ORDERED_CONFIRMS && owner.order == TXN_PARALLEL && !owner.orders_confirms &&
+        plan.url[SM_OP_CONFIRM].size > 0)
+        owner.orders_confirms = shares_service(a, xid, &owner, &plan);
     branch_add(a, xid, &owner, &plan);
     txn_save(a, xid, &owner);
     codec_map(a->out, 4 + txn_incarnation_pairs(&owner));

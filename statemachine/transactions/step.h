@@ -5,6 +5,9 @@
  * The owner's ordinals therefore give the order of execution across all services, and a rollback cancels the
  * steps one at a time against that order (phase_two.c).
  *
+ * A commit confirms them in that order if two of them belong to one service, because its confirms may change
+ * the same rows.  Otherwise no service waits for another.
+ *
  * The owner and each transaction between it and the step have the flag `steps`.  Such a nested transaction
  * cannot undo its steps alone, so its rollback rolls its parent back (nest.c).
  *
@@ -12,6 +15,7 @@
 #ifndef STATEMACHINE_STEP_H
 #define STATEMACHINE_STEP_H
 
-#define LEVEL_STEPS 16 /* also: a rollback releases prepared branches without waiting for children */
+#define LEVEL_STEPS            16 /* also: a rollback releases prepared branches without waiting for children */
+#define LEVEL_ORDERED_CONFIRMS 19
 
 #endif /* STATEMACHINE_STEP_H */

@@ -133,6 +133,7 @@ struct txn {
     bool held;                /* an ACTIVE saga: prepared only */
     bool waits;               /* its calls begin when its children are back, or it is first in its key */
     bool steps;               /* it owns declared steps, or one was registered through it: step.h */
+    bool orders_confirms;     /* those of its steps run one at a time: step.h */
     bool releases;            /* its prepared branches are rolled back although it `waits` */
     bool outbox;              /* a message whose query goes to a registered database: outbox.h */
     bool default_owner;       /* `owner` is the application that sent the begin, which named none */
@@ -261,7 +262,8 @@ enum txn_status txn_stands(const struct txn *t);
 static inline bool txn_in_order(const struct txn *t)
 {
     return t->order == TXN_FORWARD || t->order == TXN_REVERSE || t->order == TXN_REGISTERED ||
-           (t->steps && txn_stands(t) == TXN_ROLLING_BACK);
+           (t->steps && txn_stands(t) == TXN_ROLLING_BACK) ||
+           (t->orders_confirms && txn_stands(t) == TXN_COMMITTING);
 }
 
 /* ---- answers: txn.c, txn_query.c ---- */

@@ -27,6 +27,7 @@ enum {
 };                                                     /* with those above */
 enum { TXN_HAS_ORDERING_KEY = 8, TXN_IS_OUTBOX = 16 }; /* in their place, in a head that has not shrunk */
 enum { TXN_HAS_STEPS = 32, TXN_RELEASES = 64, TXN_HAS_DEFAULT_OWNER = 128 }; /* likewise */
+enum { TXN_ORDERS_CONFIRMS = TXN_IS_OUTBOX }; /* with TXN_HAS_STEPS, which no message has */
 enum { SAGA_IS_CONCURRENT = 1, SAGA_HAS_EDGES = 2 };
 
 static void txn_key(struct store_key *k, struct assent_bytes xid, enum txn_row_kind kind)
@@ -236,7 +237,8 @@ struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t size)
     const uint8_t flags =
         (uint8_t)(encode_tail_flags(t) | (t->ordering_key.size > 0 ? TXN_HAS_ORDERING_KEY : 0) |
                   (t->outbox ? TXN_IS_OUTBOX : 0) | (t->steps ? TXN_HAS_STEPS : 0) |
-                  (t->releases ? TXN_RELEASES : 0) | (t->default_owner ? TXN_HAS_DEFAULT_OWNER : 0));
+                  (t->orders_confirms ? TXN_ORDERS_CONFIRMS : 0) | (t->releases ? TXN_RELEASES : 0) |
+                  (t->default_owner ? TXN_HAS_DEFAULT_OWNER : 0));
     const bool tail = t->outcome != TXN_OUTCOME_NONE || flags != 0;
     if (t->tracestate.size > 0 || tail)
         row_put_bytes(&w, t->tracestate);
@@ -315,8 +317,9 @@ void txn_decode(struct txn *t, struct assent_bytes value)
         t->outcome = t->stored_outcome = (enum txn_outcome)row_take_u8(&r);
         flags = row_take_u8(&r);
         decode_tail_flags(t, flags);
-        t->outbox = (flags & TXN_IS_OUTBOX) != 0;
         t->steps = (flags & TXN_HAS_STEPS) != 0;
+        t->outbox = !t->steps && (flags & TXN_IS_OUTBOX) != 0;
+        t->orders_confirms = t->steps && (flags & TXN_ORDERS_CONFIRMS) != 0;
         t->releases = (flags & TXN_RELEASES) != 0;
         t->default_owner = (flags & TXN_HAS_DEFAULT_OWNER) != 0;
         if ((flags & TXN_HAS_ORDERING_KEY) != 0) {

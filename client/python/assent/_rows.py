@@ -42,7 +42,7 @@ async def create_identity(database: Database, table: str) -> None:
 
 
 async def lock_confirms(database: Database, table: str, xid: str) -> None:
-    """The cluster calls the confirms of a transaction in parallel.  Two that change one row must take turns."""
+    """The cluster may call the confirms of a transaction in parallel.  Two that change one row take turns."""
     if database.HAS_SETTINGS:
         await database.execute("select pg_catalog.pg_advisory_xact_lock(hashtext('assent confirms'), hashtext(?))", xid)
     elif database.KINDS:  # SQLite has only one lock

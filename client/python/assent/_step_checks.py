@@ -54,7 +54,7 @@ class Trial(BaseTransaction):
         check_losses(self._scope)
 
     async def finish(self, op: str) -> None:
-        for execution in reversed(self._steps):
+        for execution in self._steps if op == "confirm" else reversed(self._steps):
             await finish(execution, op)
 
 

@@ -61,10 +61,10 @@ static void steps_are_cancelled_in_reverse_across_the_tree(void **state)
     stands(h, "p", "ROLLED_BACK");
 }
 
-static void a_commit_confirms_the_tries_at_once(void **state)
+static void below_level_19_a_commit_confirms_the_tries_at_once(void **state)
 {
     struct sm_harness *h = *state;
-    reach_level(h, 16);
+    reach_level(h, 18);
     begun(h, "p", "", "");
     assert_int_equal(register_step(h, "p", "t1", CALLBACK ",'confirmUrl':'http://p/s'"), ASSENT_OK);
     add_step(h, "p", "saga");
@@ -74,6 +74,56 @@ static void a_commit_confirms_the_tries_at_once(void **state)
     assert_int_equal(sm_ask(h, QUERY_TXN, "{'xid':'p'}"), ASSENT_OK);
     assert_non_null(strstr(sm_json(h), "\"step\":\"s\""));
     assert_null(strstr(sm_json(h), KEY));
+}
+
+static void add_try(struct sm_harness *h, const char *xid, const char *branch, const char *service)
+{
+    char fields[256];
+    snprintf(fields, sizeof fields, CALLBACK ",'confirmUrl':'http://%s/%s'", service, branch);
+    assert_int_equal(register_step(h, xid, branch, fields), ASSENT_OK);
+}
+
+static void the_tries_of_one_service_are_confirmed_in_order(void **state)
+{
+    struct sm_harness *h = *state;
+    reach_level(h, 19);
+    begun(h, "p", "", PREPARED);
+    begun(h, "q", "p", "");
+    add_try(h, "p", "t3", "p");
+    add_step(h, "p", "saga");
+    add_try(h, "p", "t2", "other");
+    add_try(h, "q", "t1", "p");
+    assert_int_equal(commit(h, "q"), ASSENT_OK);
+    assert_int_equal(commit(h, "p"), ASSENT_OK);
+    assert_string_equal(due(h), "p/db:confirm p/t3:confirm");
+    report(h, "p", "t3", CONFIRM, SUCCESS);
+    assert_string_equal(due(h), "p/db:confirm p/t2:confirm");
+    assert_int_equal(act(h, "p", "pause"), ASSENT_OK);
+    assert_int_equal(act(h, "p", "resume"), ASSENT_OK);
+    assert_string_equal(due(h), "p/db:confirm p/t2:confirm");
+    report(h, "p", "t2", CONFIRM, SUCCESS);
+    report(h, "p", "t1", CONFIRM, SUCCESS);
+    assert_string_equal(due(h), "p/db:confirm");
+    report(h, "p", "db", CONFIRM, SUCCESS);
+    stands(h, "p", "COMMITTED");
+
+    begun(h, "r", "", "");
+    add_try(h, "r", "t1", "p");
+    add_try(h, "r", "t2", "p");
+    assert_int_equal(rollback(h, "r"), ASSENT_OK);
+    assert_string_equal(due(h), "r/t2:cancel");
+}
+
+static void the_tries_of_different_services_are_confirmed_at_once(void **state)
+{
+    struct sm_harness *h = *state;
+    reach_level(h, 19);
+    begun(h, "p", "", "");
+    add_try(h, "p", "t1", "p");
+    add_step(h, "p", "saga");
+    add_try(h, "p", "t2", "other");
+    assert_int_equal(commit(h, "p"), ASSENT_OK);
+    assert_string_equal(due(h), "p/t1:confirm p/t2:confirm");
 }
 
 static void a_child_with_steps_does_not_roll_back_alone(void **state)
@@ -244,7 +294,9 @@ int main(void)
 #define T(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
     static const struct CMUnitTest tests[] = {
         T(steps_are_cancelled_in_reverse_across_the_tree),
-        T(a_commit_confirms_the_tries_at_once),
+        T(below_level_19_a_commit_confirms_the_tries_at_once),
+        T(the_tries_of_one_service_are_confirmed_in_order),
+        T(the_tries_of_different_services_are_confirmed_at_once),
         T(a_child_with_steps_does_not_roll_back_alone),
         T(a_saga_leaves_the_steps_to_its_child),
         T(a_registration_is_refused_with_its_cause),

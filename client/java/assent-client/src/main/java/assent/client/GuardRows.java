@@ -158,8 +158,8 @@ final class GuardRows {
     }
 
     /**
-     * The cluster sends the confirms of a transaction in parallel, but its steps ran one after another and may share rows. So
-     * each confirm takes a lock of the transaction, the same as the Python library: an advisory one, or that of a row.
+     * The cluster may send the confirms of a transaction in parallel, but its steps ran one after another and may share rows.
+     * So each confirm takes a lock of the transaction, as in the Python library: an advisory one, or that of a row.
      */
     private boolean confirmInTurn() throws SQLException {
         boolean runs = replaceState(TRIED, sign * CONFIRMED, postgresql ? AND_LOCK : "");

@@ -69,9 +69,10 @@ public final class StepTester {
                 throw e;
             }
         } finally {
-            for (int i = branches.size() - 1; i >= 0; i--) {
-                if (!committed || branches.get(i).confirms) {
-                    deliver(branches.get(i), committed ? "confirm" : "cancel");
+            for (int i = 0; i < branches.size(); i++) {
+                Branch branch = branches.get(committed ? i : branches.size() - 1 - i);
+                if (!committed || branch.confirms) {
+                    deliver(branch, committed ? "confirm" : "cancel");
                 }
             }
         }
