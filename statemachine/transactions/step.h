@@ -15,7 +15,7 @@
 #ifndef STATEMACHINE_STEP_H
 #define STATEMACHINE_STEP_H
 
-#define LEVEL_STEPS            16 /* also: a rollback releases prepared branches without waiting for children */
+#define LEVEL_STEPS            16 /* also: a rollback releases prepared branches before its children end */
 #define LEVEL_ORDERED_CONFIRMS 19
 
 #endif /* STATEMACHINE_STEP_H */
