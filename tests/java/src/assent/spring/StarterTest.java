@@ -111,6 +111,19 @@ class StarterTest {
     }
 
     @Test
+    void aTransactedJmsTemplateReportsTheCommit() throws Exception {
+        JmsTemplate jms = new JmsTemplate(context.getBean(JmsTemplate.class).getConnectionFactory());
+        jms.setSessionTransacted(true);
+        assertThrows(ArithmeticException.class, () -> bank.transfer(account, () -> {
+            jms.convertAndSend("transacted", "first");
+            fail();
+        }));
+        bank.transfer(account, () -> jms.convertAndSend("transacted", "second"));
+        assertEquals(List.of(-5L, 5L), World.balances(account));
+        assertEquals("second", context.getBean(JmsTemplate.class).receiveAndConvert("transacted"));
+    }
+
+    @Test
     void fourResourcesCommitOrRollBackTogether() throws Exception {
         int third = World.openAccount(World.h2());
         JmsTemplate jms = context.getBean(JmsTemplate.class);

@@ -1,10 +1,16 @@
 package assent.jta;
 
+import assent.jta.internal.Jdbc;
 import jakarta.jms.Connection;
 import jakarta.jms.ConnectionFactory;
 import jakarta.jms.JMSException;
+import jakarta.jms.Session;
+import jakarta.jms.TransactionInProgressException;
 import jakarta.jms.XAConnection;
 import jakarta.jms.XAConnectionFactory;
+import java.lang.System.Logger.Level;
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.Proxy;
 import javax.transaction.xa.XAResource;
 import org.apache.geronimo.transaction.manager.WrapperNamedXAResource;
 import org.messaginghub.pooled.jms.JmsPoolSession;
@@ -22,7 +28,17 @@ public final class AssentJms {
      * @param resource the broker's name in the cluster, registered with the kind {@code application}
      */
     public static ConnectionFactory connectionFactory(AssentJta jta, String resource, XAConnectionFactory target) {
+        allowLocalSessions(target);
         JmsPoolXAConnectionFactory pool = new JmsPoolXAConnectionFactory() {
+            @Override
+            public Connection createConnection(String user, String password) throws JMSException {
+                Connection connection = super.createConnection(user, password);
+                return intercept(connection, (self, method, args) -> {
+                    Object result = Jdbc.forward(connection, method, args);
+                    return result instanceof Session session && jta.isActive() ? leaveEndToManager(session) : result;
+                });
+            }
+
             @Override
             protected PooledXAConnection createPooledConnection(Connection connection) {
                 return new PooledXAConnection(connection, jta) {
@@ -42,5 +58,35 @@ public final class AssentJms {
         });
         jta.onClose(pool::stop);
         return pool;
+    }
+
+    /** By default, a session of ActiveMQ Classic's XA connection refuses all work outside a transaction. */
+    private static void allowLocalSessions(XAConnectionFactory target) {
+        try {
+            if ((Integer) target.getClass().getMethod("getXaAckMode").invoke(target) <= 0) {
+                target.getClass().getMethod("setXaAckMode", int.class).invoke(target, Session.AUTO_ACKNOWLEDGE);
+            }
+        } catch (ReflectiveOperationException e) {
+            AssentJta.LOG.log(Level.DEBUG, "The broker has no xaAckMode", e);
+        }
+    }
+
+    /**
+     * A transacted JmsTemplate commits its session after the transaction, and expects the error of JMS for an XA session. The
+     * pool has closed it by then, and its own error would make the caller repeat committed work.
+     */
+    private static Session leaveEndToManager(Session session) {
+        return intercept(session, (self, method, args) -> {
+            if (method.getName().equals("commit")) {
+                throw new TransactionInProgressException("only the transaction manager commits this session's work");
+            }
+            return Jdbc.forward(session, method, args);
+        });
+    }
+
+    @SuppressWarnings("unchecked")
+    private static <T> T intercept(T target, InvocationHandler handler) {
+        return (T) Proxy.newProxyInstance(target.getClass().getClassLoader(), target.getClass().getInterfaces(),
+                (self, method, args) -> method.getName().equals("equals") ? self == args[0] : handler.invoke(self, method, args));
     }
 }
