@@ -181,6 +181,7 @@ class DjangoLocal(Local):
             del self.handle.run_on_commit[self._earlier_hooks :]
         self._hooks = [] if self._is_in_test else self.handle.run_on_commit
         if self.database.is_fenced:
+            self._has_committed_branch = self.database.is_prepared  # if this commit fails, the leader's follows
             await super().commit()
             self._has_committed_branch = True
         else:

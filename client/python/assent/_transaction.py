@@ -23,6 +23,7 @@ from ._blocking import is_blocking, is_in_event_loop, make_blocking, run, shield
 from ._call import Call, format_headers
 from ._database import NO_COMMIT
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown
+from ._foreign import read_error_code
 from ._handler import current_handler
 from ._local import Local, is_connector, open_local
 from ._psycopg_hooks import check_hidden_cursors
@@ -54,6 +55,7 @@ if TYPE_CHECKING:
 Mode = Literal["XA", "AT", "TCC"]
 
 # The leader commits the branches that the application has not reported within this time after the decision.
+UNDEFINED_OBJECT = "42704"
 FINISH_MS = 500
 # The limit for a request whose failure changes no outcome.
 REPORT_SECONDS = 3.0
@@ -427,7 +429,8 @@ class BaseTransaction:
             try:
                 await local.commit()
             except Exception as error:
-                log.warning("the commit of branch %r of %r is left to the leader: %s", branch, self.xid, error)
+                write = log.info if read_error_code(error) == UNDEFINED_OBJECT else log.warning  # it was faster
+                write("the commit of branch %r of %r is left to the leader: %s", branch, self.xid, error)
                 committed = False
         return committed
 
