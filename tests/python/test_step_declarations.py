@@ -31,6 +31,8 @@ import assent.django
 import assent.fastapi
 import assent.testing
 from assent import _values
+from assent._blocking import run
+from assent._step_checks import Trial
 
 ENGINE = sqlalchemy.create_engine("sqlite://")
 
@@ -325,3 +327,21 @@ def test_a_compensation_that_may_not_match_its_step_is_logged(sqlite, caplog, fa
     step = assent.Steps(engine).saga_step(compensate=debit)(convert)
     with stacks.expect_report(report, message, caplog), contextlib.suppress(AssertionError):
         assent.testing.check_steps(lambda: step(1), lambda: sqlite.run("select * from account"))
+
+
+@pytest.mark.parametrize("found, undone, message, report", [
+    ("true", "true", "step credit", ""), ("true", "false", "cancel of the step credit has matched no row of account", "logged"),
+    ("false", "true", "updates account, which the step did not write", "logged")])
+def test_an_audit_row_does_not_hide_an_update_of_no_row(sqlite, caplog, found, undone, message, report):
+    def change(session, condition):
+        session.execute(sqlalchemy.text(f"update account set balance = balance where {condition}"))
+        session.execute(sqlalchemy.text("insert into audit values (1)"))
+
+    sqlite.run("create table audit (n)")
+    sqlite.run("insert into account values ('a', 0)")
+    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
+    step = assent.Steps(engine).saga_step(compensate=lambda session: change(session, undone), name="credit")(
+        lambda session: change(session, found))
+    with stacks.expect_report(report, message, caplog):
+        run((trial := Trial()).run(step))
+        run(trial.finish("cancel"))

@@ -62,7 +62,11 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
         ):  # a function's settings also affect later queries
             local.writing_transactions = local.transactions
         if local.written_tables is not None and (found := WRITE.match(str(sql).lstrip()[:200].lower())):
-            local.written_tables[found[1]] = local.written_tables.get(found[1]) or found[0].startswith("update")
+            is_update = found[0].startswith("update")
+            if is_write or not is_update:
+                local.written_tables[found[1]] = local.written_tables.get(found[1]) or is_update
+            elif "= null" not in str(sql).lower():  # as Django does for the references to a deleted row
+                local.missed_tables.add(found[1])
     if commands:
         if (markers := find_markers(driver)) is None:
             follow_savepoints(connection, label(), commands)
@@ -96,6 +100,7 @@ class Local:
         self.writing_transactions = 0  # the same up to its last write
         self.is_autocommit = False  # the sessions of such a handler need no commit(), so they get no savepoint
         self.written_tables: dict[str, bool] | None = None  # of a step or callback, with whether it has updated them
+        self.missed_tables: set[str] = set()  # those in which one of its updates has matched no row
         self._earlier_changes: int | None = None
         self.parent: Call | None = None  # a global transaction that may undo this one after its commit
         self.before_commit: dict[object, Callable[[], Awaitable[None]]] = {}  # they follow all other statements

@@ -27,6 +27,15 @@ def record_tables(branch: str, local: Local) -> None:
             written.popitem(last=False)
 
 
+def check_missed_rows(declaration: Declaration, op: str, local: Local) -> None:
+    """After a callback.  One that has left no write at all has been reported already."""
+    for table in sorted(local.missed_tables - local.written_tables.keys()) if local.written_tables else ():
+        warn_once(
+            f"the {op} of the step {declaration.name} has matched no row of {table}, but counts as done: raise an "
+            "exception to have it repeated, and list the user or tenant that it needs as context"
+        )
+
+
 def compare_tables(declaration: Declaration, branch: str, local: Local) -> None:
     """After a compensation.  It may well insert into a table of its own."""
     if (tables := written.pop(branch, None)) is None or declaration.keeps_result or declaration.always_compensates:

@@ -40,7 +40,7 @@ from ._scope import (
     warn_once,
     warn_or_refuse,
 )
-from ._step_audit import compare_tables, record_tables, watch_arguments
+from ._step_audit import check_missed_rows, compare_tables, record_tables, watch_arguments
 from ._step_databases import (
     DjangoAlias,
     check_database,
@@ -506,6 +506,8 @@ class Steps:
                 if declaration.runs_callback(work.verdict):
                     await invoke(declaration, call.op, work, stored)
                     work.function = declaration.callbacks[call.op]
+        if work.verdict == "RUN":
+            check_missed_rows(declaration, call.op, work.local)
         if work.verdict == "RUN" and call.op == "cancel":
             compare_tables(declaration, call.branch, work.local)
         if work.verdict in REFUSALS:

@@ -279,6 +279,20 @@ class LibraryTest {
         }
     }
 
+    @Test
+    void anotherWriteDoesNotHideACompensationThatMatchesNoRow() {
+        Service.connect(POSTGRESQL).execute("create table attempt (n int)");
+        for (int id : List.of(account, -1)) {
+            int undo = store(() -> {
+                s.jdbc().update("update account set balance = balance - 1 where id = ?", id);
+                s.jdbc().update("insert into attempt values (1)");
+            });
+            assertWarns(s, id < 0 ? "matched no row" : null,
+                    () -> Service.awaitEnd(s.run(false, () -> steps.run(store(write), undo))));
+        }
+        assertEquals(2, readBalance(POSTGRESQL, account));
+    }
+
     @ParameterizedTest
     @EnumSource(Way.class)
     void theWritesOfAListenerAreThoseOfItsStep(Way way) {

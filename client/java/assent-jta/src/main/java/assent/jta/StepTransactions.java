@@ -37,8 +37,9 @@ public final class StepTransactions {
      *
      * @param modified the tables in which it has updated or deleted rows
      * @param missedRows whether an update or deletion has matched no row
+     * @param missedUpdates the tables in which an update has matched no row
      */
-    public record Changes(long written, long modified, boolean missedRows) {
+    public record Changes(long written, long modified, boolean missedRows, long missedUpdates) {
         public static final long ALL = (1L << 61) - 1;
     }
 

@@ -62,7 +62,7 @@ final class TableWatch {
     /** PostgreSQL: the same for the statements that search no rows themselves, and the tables that those name. */
     private final Set<String> missedByTriggers = new HashSet<>();
     private final Set<String> targets = new HashSet<>();
-    private StepTransactions.Changes changes = new StepTransactions.Changes(0, 0, false);
+    private StepTransactions.Changes changes = new StepTransactions.Changes(0, 0, false, 0);
     private long statements;
     /** PostgreSQL's response since the last statement, or null. */
     private Map<String, Boolean> locks;
@@ -177,17 +177,20 @@ final class TableWatch {
 
     private void noteChange(Matcher target, boolean foundRows) {
         boolean named = target.lookingAt();
-        long bit = !foundRows ? 0 : named ? 1L << Math.floorMod(target.group(2).toLowerCase(Locale.ROOT).hashCode(), 61)
+        long table = named ? 1L << Math.floorMod(target.group(2).toLowerCase(Locale.ROOT).hashCode(), 61)
                 : StepTransactions.Changes.ALL;
+        long bit = foundRows ? table : 0;
+        boolean missed = !foundRows && named && target.group(1) == null;
         changes = new StepTransactions.Changes(changes.written() | bit,
                 changes.modified() | (named && target.group(1) == null ? bit : 0),
-                changes.missedRows() || !foundRows && named && target.group(1) == null);
+                changes.missedRows() || missed,
+                changes.missedUpdates() | (missed && target.group().toLowerCase(Locale.ROOT).contains("update") ? table : 0));
     }
 
     /** Of a step or callback. Its queries may have written anything, unless a statement has evidently changed rows. */
     StepTransactions.Changes getChanges() {
         return hasQueried && changes.written() == 0 && !changes.missedRows() || session.isExposed()
-                ? new StepTransactions.Changes(StepTransactions.Changes.ALL, 0, false) : changes;
+                ? new StepTransactions.Changes(StepTransactions.Changes.ALL, 0, false, 0) : changes;
     }
 
     boolean hasChangedRows() {

@@ -2,6 +2,7 @@ package assent.spring.steps;
 
 import assent.client.AssentException;
 import assent.jta.AssentJta;
+import assent.jta.DoubtfulWork;
 import assent.jta.internal.Doubt;
 import java.lang.System.Logger.Level;
 import java.util.List;
@@ -58,6 +59,13 @@ final class Doubts {
                 report(reason);
             } else if (!isReviewed(step) && warned.add(describe(step, reason))) {
                 LOG.log(Level.WARNING, "This may be a mistake: {0}", describe(step, reason));
+            }
+        }
+
+        /** Only {@code assent.refused} refuses it. */
+        void warnOfEmptyWork(String reason) {
+            if (!isReviewed(step)) {
+                jta.reportListedDoubt(DoubtfulWork.EMPTY_ACTIONS, "the step " + step.name + " may be wrong: " + reason);
             }
         }
 
