@@ -371,3 +371,14 @@ def test_a_pipeline_belongs_inside_the_block(postgresql):
         with UNSIGNED.enter(connection, request), connection.pipeline():
             connection.execute("update account set balance = 1 where id = %s", [account])
     assert postgresql.balance(account) == 1
+
+
+def test_a_with_clause_that_changes_no_row_is_logged(postgresql, caplog):
+    postgresql.run(f"insert into account values ('{(account := secrets.token_hex(8))}', 0)")
+    for name, report in (account + "+", ""), (account, "logged"):
+        engine = stacks.Connection("psycopg", postgresql).create_engine()  # a new session has no earlier counts
+        with stacks.expect_report(report, "have changed no row", caplog), engine.connect() as connection:
+            with UNSIGNED.enter(connection, make_request("action", secrets.token_hex(8))):
+                connection.exec_driver_sql(
+                    f"with i as (insert into account values ('{name}', 0) on conflict do nothing returning 1) select * from i")
+        engine.dispose()

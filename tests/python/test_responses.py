@@ -264,14 +264,15 @@ def test_a_block_whose_writes_were_all_rolled_back_is_reported(participant, capl
                     await participant.add(handle, 10)
                     await resolve(handle == "bank" or handle.flush())
                     raise KeyError
-        return 200, {}
+        return 409 if status == 409 else 200, {}
 
     for strict, context, report, status in [
             (False, contextlib.nullcontext, "logged", 200), (True, contextlib.nullcontext, "logged", 200),
-            ("all", contextlib.nullcontext, "", 500), ("all", assent.outside, "", 200)]:
+            ("all", contextlib.nullcontext, "", 500), ("all", assent.outside, "", 200),
+            ("all", contextlib.nullcontext, "", 409)]:
         participant.guard = type(participant.guard)(key=None, strict=strict)
         participant.begin()
-        with stacks.expect_report(report, "left no write, but counts as done", caplog) if status == 200 else context():
+        with stacks.expect_report(report, "left no write, but counts as done", caplog) if status != 500 else context():
             assert (participant.call(plan), participant.read_stored()) == (status, 100)
 
 

@@ -331,6 +331,7 @@ def test_a_compensation_that_may_not_match_its_step_is_logged(sqlite, caplog, fa
 
 @pytest.mark.parametrize("found, undone, message, report", [
     ("true", "true", "step credit", ""), ("true", "false", "cancel of the step credit has matched no row of account", "logged"),
+    ("false", "false", "function of the step credit has matched no row of account", "logged"),
     ("false", "true", "updates account, which the step did not write", "logged")])
 def test_an_audit_row_does_not_hide_an_update_of_no_row(sqlite, caplog, found, undone, message, report):
     def change(session, condition):

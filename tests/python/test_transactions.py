@@ -10,6 +10,7 @@ import psycopg
 import pymysql
 import pytest
 import sqlalchemy
+import stacks
 from conftest import Bank, register
 from processes import until
 from servers import execute
@@ -273,6 +274,32 @@ def test_a_nested_transaction_follows_its_parent(client, bank):
         raise KeyError
     check_end(client, tx, "ROLLED_BACK")
     bank.check(100, 100)
+
+
+def test_a_failed_nested_block_that_has_written_for_its_parent_is_logged(client, bank, caplog):
+    for sql, report in ("select 1", ""), (bank.sql(-1), "logged"):
+        with stacks.expect_report(report, "on a connection of its parent", caplog), client.transaction(strict="all") as tx:
+            tx.join(bank.servers[0].name, bank.connections[0])
+            with contextlib.suppress(KeyError), client.transaction(parent=tx.xid):
+                execute(bank.connections[0], sql)
+                raise KeyError
+    bank.check(99, 100)
+
+
+@pytest.mark.parametrize("arrives", [True, False])
+def test_an_interrupted_commit_is_reported_or_rolled_back(client, bank, monkeypatch, caplog, arrives):
+    async def interrupt(tx, *arguments):
+        if arrives:
+            await request_commit(tx, *arguments)
+        raise KeyboardInterrupt
+
+    request_commit = assent.Transaction._request_commit
+    monkeypatch.setattr(assent.Transaction, "_request_commit", interrupt)
+    with stacks.expect_report("logged" * arrives, "has committed despite KeyboardInterrupt", caplog):
+        with pytest.raises(KeyboardInterrupt), client.transaction(timeout_ms=3_600_000) as tx:
+            bank.transfer(tx)
+    check_end(client, tx, "COMMITTED" if arrives else "ROLLED_BACK")
+    bank.check(*((75, 125) if arrives else (100, 100)))
 
 
 @MODES

@@ -302,6 +302,10 @@ class Database:
         """Whether the branch has changed a table without transactions."""
         return False
 
+    async def has_no_changes(self) -> bool:
+        """Whether the server knows that the transaction has changed no row of the application."""
+        return False
+
     async def prepare(self) -> None:
         async with DiscardOnInterruption(self):
             await self._prepare()
@@ -414,6 +418,17 @@ class PostgreSql(Database):
 
     async def limit_lock_wait(self) -> None:
         await self.execute("set local lock_timeout = '5s'")
+
+    async def has_no_changes(self) -> bool:
+        """The counts may include the session's transactions of the last second."""
+        sql = """
+            select 1 from pg_catalog.pg_locks join pg_catalog.pg_class c on c.oid = relation
+            where pid = pg_backend_pid() and mode not in ('AccessShareLock', 'RowShareLock') and relname !~ ?
+                and (relkind = 'f' or not current_setting('track_counts')::bool or relkind = 'r' and
+                    pg_stat_get_xact_tuples_inserted(c.oid) + pg_stat_get_xact_tuples_updated(c.oid)
+                    + pg_stat_get_xact_tuples_deleted(c.oid) > 0)
+        """
+        return await self.execute(sql, "^assent_") is None
 
 
 class Psycopg(PostgreSql):

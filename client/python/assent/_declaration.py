@@ -123,6 +123,10 @@ class Declaration:
                 "if that is false, the step's work in the database is rolled back already, and must not be undone"
             )
 
+    def expects_change(self) -> bool:
+        """Otherwise the callbacks can tell what the step has done."""
+        return not self.keeps_result and not self.always_compensates
+
     def runs_callback(self, verdict: str) -> bool:
         return verdict == "RUN" or (verdict == "EMPTY" and self.always_compensates)
 

@@ -69,6 +69,11 @@ NO_CHANGE = (
     "a guarded action or try has changed no row, but counts as done, and a rollback will compensate it: to decline, "
     "raise assent.Refused; if it needs no write, enter the block in assent.outside()"
 )
+NO_WRITE = "a guarded block has caught an error and left no write, but counts as done: raise the error"
+NO_ROW = (
+    "the queries of a step, action or try have changed no row, but it counts as done, and a rollback will compensate "
+    "it: check their results, and raise an exception to decline"
+)
 FAILED_HOOK = (
     "a hook of branch %r of %r has failed after the commit, and a repeated call skips that hook and the later ones: "
     "write in the block itself, or send a message for an effect that must not be lost"
@@ -131,9 +136,7 @@ async def finish_rows(local: Local, rows: Rows) -> bool:
 
 def report_no_write(block: Block, cause: NoWrite) -> None:
     if cause != "none":
-        warn_or_refuse(
-            block, "a guarded block has caught an error and left no write, but counts as done: raise the error"
-        )
+        warn_or_refuse(block, NO_WRITE)
 
 
 class GuardedBlock:
@@ -147,6 +150,7 @@ class GuardedBlock:
 
     keeps_empty_work = False  # a cancel whose try has not committed may write
     register: Callable[[], Awaitable[Call]] | None = None  # replaces the call, once the transaction has begun
+    expects_change = True  # the compensation cannot tell whether there was one
     is_committed = False
     is_delivered = False  # its call comes from outside, and is repeated after an exception
 
@@ -171,7 +175,7 @@ class GuardedBlock:
         self._scope: Block | None = None  # of the first call
         self._may_have_escaped = False
         self._is_strict = False
-        self._is_idle = False  # it is an action or try without work
+        self._idleness = ""  # what to report if the response says that the work is done
         self._has_written = False  # of a first call: known only if the operation is in `ongoing`
 
     @contextlib.asynccontextmanager
@@ -240,10 +244,8 @@ class GuardedBlock:
             may_have_written = local.may_have_written()
             await self._finish(verdict)
             if verdict == "RUN":
-                if not may_have_written and (cause := explain_no_write(scope, local.owner)):
-                    self.report_no_write(scope, cause)
-                    is_expected = scope.has_declared_work or has_work(scope) or bool(local.before_commit)
-                    self._is_idle = cause == "none" and self.is_delivered and bool(local.parent) and not is_expected
+                if cause := explain_no_write(scope, local.owner):
+                    await self._judge_no_write(scope, cause, may_have_written, handler)
                 check_losses(scope)
             if self._before_commit is not None and verdict == "RUN":
                 await self._before_commit()
@@ -252,9 +254,23 @@ class GuardedBlock:
             else:
                 self._report_idleness()
 
+    async def _judge_no_write(self, scope: Block, cause: NoWrite, is_hidden: bool, handler: Handler | None) -> None:
+        """No statement has reported a write that remains.  With `is_hidden`, a query may have made one."""
+        local = self._local
+        is_due = bool(local.parent) and not (scope.has_declared_work or has_work(scope) or local.before_commit)
+        if is_hidden:
+            if is_due and self.expects_change and local.has_hidden_write and await local.database.has_no_changes():
+                warn = functools.partial(warn_once, NO_ROW)
+                warn() if handler is None else handler.doubt_success(warn)
+        elif cause != "none" and handler and handler.is_declared and local.source is not None and handler.can_hold():
+            self._idleness = NO_WRITE
+        else:
+            self.report_no_write(scope, cause)
+            self._idleness = NO_CHANGE if cause == "none" and self.is_delivered and is_due else ""
+
     def _report_idleness(self) -> None:
-        if self._is_idle:
-            warn_or_refuse(None if self.is_committed else self._scope, NO_CHANGE, is_due=True)
+        if self._idleness:
+            warn_or_refuse(None if self.is_committed else self._scope, self._idleness, is_due=True)
 
     @contextlib.contextmanager
     def _watch_hooks(self) -> Iterator[None]:

@@ -63,6 +63,8 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
             local.writing_transactions = local.transactions
         if local.written_tables is not None and (found := WRITE.match(str(sql).lstrip()[:200].lower())):
             is_update = found[0].startswith("update")
+            if not is_update and not found[0].startswith("delete"):  # the update was the first half of an upsert
+                local.missed_tables.discard(found[1])
             if is_write or not is_update:
                 local.written_tables[found[1]] = local.written_tables.get(found[1]) or is_update
             elif "= null" not in str(sql).lower():  # as Django does for the references to a deleted row

@@ -196,6 +196,7 @@ class Block(Scope):
         self.final_checks: dict[object, Callable[[], None]] = {}  # they run at its end, in any thread
         self.server_checks: dict[object, Callable[[], Awaitable[None]]] = {}  # of connections that are not part of it
         self._suspicions: dict[str, bool] = {}
+        self._warnings: list[str] = []
         self.outside_write = ""  # what a rollback does not undo
         self.is_write_tolerated = False  # it is that of a thread or of another service
         self.abandoned: list[object] = []
@@ -245,6 +246,10 @@ class Block(Scope):
         """Until the block's end, since a log handler may have caused it."""
         self.final_checks[message] = functools.partial(warn_or_refuse, self, message)
 
+    def warn_before_commit(self, message: str) -> None:
+        """No strict setting refuses it."""
+        self._warnings.append(message)
+
     def check_suspicions(self) -> None:
         """Call it before the commit."""
         self.is_checked = True
@@ -253,6 +258,8 @@ class Block(Scope):
                 raise Error("CONFLICT", loss)
         for loss in list(self._suspicions):
             warn_once(f"{loss}.  The block still commits: the strict setting makes this an error")
+        for message in self._warnings:
+            warn_once(message)
 
     def is_revocable(self) -> bool:
         """Whether its work has been rolled back, or still may be."""

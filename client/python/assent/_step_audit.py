@@ -28,11 +28,11 @@ def record_tables(branch: str, local: Local) -> None:
 
 
 def check_missed_rows(declaration: Declaration, op: str, local: Local) -> None:
-    """After a callback.  One that has left no write at all has been reported already."""
-    for table in sorted(local.missed_tables - local.written_tables.keys()) if local.written_tables else ():
+    """After a step or callback.  One that has left no write at all has been reported already."""
+    for table in sorted(local.missed_tables) if local.written_tables else ():
         warn_once(
-            f"the {op} of the step {declaration.name} has matched no row of {table}, but counts as done: raise an "
-            "exception to have it repeated, and list the user or tenant that it needs as context"
+            f"the {op} of the step {declaration.name} has matched no row of {table} in an update, but counts as done: "
+            "check the number of rows, and raise an exception.  List the user or tenant of a callback as context"
         )
 
 

@@ -351,6 +351,7 @@ class Steps:
             block = GuardedBlock(work.local, self._table, make_plain(call), before_commit=before_commit)
             block.report_no_write = functools.partial(report_no_write, declaration, work)
             work.local.written_tables = {}
+            block.expects_change = declaration.expects_change()
             block.keeps_empty_work = declaration.always_compensates
             block.register = register and functools.partial(register, work.local)
             try:
@@ -426,6 +427,8 @@ class Steps:
                             work.function = declaration.function
             if work.verdict != "RUN":
                 raise Error("TXN_DECIDED", f"the step {declaration.name} was cancelled before it could run")
+            if declaration.expects_change():
+                check_missed_rows(declaration, "function", work.local)
             record_tables((step_scope.step or UNREGISTERED).branch, work.local)
         except BaseException as error:
             failure = f"the step {declaration.name} has failed with {describe_failure(error)}"
@@ -572,7 +575,7 @@ async def open_work(declaration: Declaration, handle: object, deadline: float | 
 def report_no_write(declaration: Declaration, work: Work, block: Block, cause: NoWrite) -> None:
     """A function that has returned without leaving a write may have declined, or swallowed its error."""
     function, is_step = work.function, work.function is declaration.function
-    is_expected = declaration.keeps_result or declaration.always_compensates  # the callbacks can tell
+    is_expected = not declaration.expects_change()
     if function is None or (is_step and is_expected):
         return
     if cause == "undone":

@@ -56,6 +56,10 @@ Mode = Literal["XA", "AT", "TCC"]
 
 # The leader commits the branches that the application has not reported within this time after the decision.
 UNDEFINED_OBJECT = "42704"
+PARENT_WRITE = (
+    "a nested transaction() has rolled back, but what it wrote on a connection of its parent commits: put a savepoint "
+    "around it, or let its error leave the parent"
+)
 FINISH_MS = 500
 # The limit for a request whose failure changes no outcome.
 REPORT_SECONDS = 3.0
@@ -489,6 +493,19 @@ class BaseTransaction:
         elif state.status != "ROLLED_BACK":
             log.error("the hooks of %r do not run, because it is %s", self.xid, state.outcome or state.status)
 
+    def _count_writes(self) -> int:
+        return sum(local.usage.writes for _, _, local in self._members if local.usage is not None)
+
+    async def _report_interruption(self, error: BaseException) -> None:
+        """A cancellation, as by asyncio.timeout(), has met the commit.  The cluster refuses a rollback after that."""
+        if self.state.status not in COMMITTED:  # or the branches would keep their locks until the deadline
+            with shield(), contextlib.suppress(Exception):
+                self.state = parse_state(await self._transport.post("transaction/rollback", xid=self.xid))
+        if self.state.status not in ("ROLLING_BACK", "ROLLED_BACK"):
+            verb = "has" if self.state.status in COMMITTED else "may have"
+            error.add_note(note := f"transaction {self.xid} {verb} committed despite {type(error).__name__}")
+            log.warning("%s: ask for its state before you repeat the work", note)
+
     def _has_committed(self) -> bool:
         return self.state.status in COMMITTED and self.state.outcome != "HEURISTIC"
 
@@ -526,6 +543,8 @@ async def run_global(
         wait = 0
     else:  # the savepoints of an enclosing transaction do not cover its steps
         tx._scope.effects, tx._scope.markers, tx._scope.savepoints = ([],), ([],), {}
+    parent = scope.tx if scope is not None and scope.tx is not None and scope.tx.xid == fields.get("parent") else None
+    earlier_writes, has_voted = parent and parent._count_writes(), False
     try:
         with tx._scope.delay_response(), background.watch(SERVICES):
             try:
@@ -543,10 +562,12 @@ async def run_global(
                     await tx._vote(is_nested)
                 except BaseException as error:
                     await tx._roll_back(error, wait)
+                    if parent is not None and parent._count_writes() != earlier_writes:
+                        parent._scope.warn_before_commit(PARENT_WRITE)
                     if f'"{NO_COMMIT}"' in str(error):  # PostgreSQL quotes the fence as an unknown parameter
                         raise Error("CONFLICT", f"{NO_COMMIT}: do not run COMMIT inside it") from error
                     raise
-                deadline = time.monotonic() + wait
+                deadline, has_voted = time.monotonic() + wait, True
                 await tx._commit(0 if tx._may_block_callbacks() else wait, is_nested)
             finally:
                 await tx._release()
@@ -562,6 +583,10 @@ async def run_global(
             tx.state = await await_descendants(transport, tx.state, deadline)
         if outer is not None:
             outer._accept_vote(child)
+    except BaseException as error:
+        if has_voted and not is_nested and not isinstance(error, Exception):
+            await tx._report_interruption(error)
+        raise
     finally:
         if record_commit is not None and tx.state.status in COMMITTED:
             record_commit()

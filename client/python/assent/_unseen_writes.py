@@ -231,6 +231,7 @@ class TableUsage:
         """Of the database's names, the first is the most exact.  A snapshot hides the commits after the first read."""
         self.names = names
         self.on_write: Callable[[], object] = int
+        self.writes = 0  # statements that seem to write
         self.on_routine: Callable[[], object] = int
         self._is_contended: dict[str, bool] = {}  # by table: whether another change was prepared at its first read
         self._tables, self._has_snapshot = tables, has_snapshot
@@ -276,6 +277,7 @@ class TableUsage:
         if not written and ("assent_" in text or "pg_catalog." in text):
             return
         if written:
+            self.writes += 1
             self.on_write()
         if not written and calls_routine(text):
             self.on_routine()
