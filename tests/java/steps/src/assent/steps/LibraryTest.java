@@ -293,6 +293,21 @@ class LibraryTest {
         assertEquals(2, readBalance(POSTGRESQL, account));
     }
 
+    @Test
+    void aStepWithAWriteOfNoRowIsReported() {
+        Service.connect(POSTGRESQL).batchUpdate("create table coupon (n int primary key)", "insert into coupon values (1)");
+        Code miss = () -> s.jdbc().update("update account set balance = 0 where id = -1");
+        assertWarns(s, "changed no row", () -> runStep(() -> List.of(write, miss).forEach(Shop::run)));
+        assertWarns(s, "changed no row", () -> runStep(() -> s.jdbc().queryForList(
+                "with i as (insert into coupon values (1) on conflict do nothing returning 1) select count(*) from i")));
+        assertWarns(s, null, () -> runStep(() -> s.jdbc().queryForList(
+                "update account set balance = 5 where id = ? returning 1", account)));
+        assertWarns(s, null, () -> runStep(() -> {
+            s.jdbc().update("update coupon set n = n where n = 0");
+            s.jdbc().update("insert into coupon select max(n) + 1 from coupon");
+        }));
+    }
+
     @ParameterizedTest
     @EnumSource(Way.class)
     void theWritesOfAListenerAreThoseOfItsStep(Way way) {

@@ -18,7 +18,7 @@ public enum DoubtfulWork {
     READ_ONLY,
     /** A transaction commits although a commit on one of its connections was refused. */
     REFUSED_COMMITS,
-    /** A guarded action or try uses the database, but changes no row, or an update of a callback matches none. */
+    /** A guarded action or try uses the database, but changes no row, or a write of a step changes none. */
     EMPTY_ACTIONS,
     /** A joined request responds with success after an exception, or without the change for which it needs a transaction. */
     FAILED_REQUESTS,

@@ -89,6 +89,11 @@ final class StepChecks {
                     : "it has changed no row itself, but counts as done, so a rollback runs its compensation. Decline "
                     + "by throwing, let the compensation take the result, or declare alwaysCompensate for an effect elsewhere. "
                     + "The steps and listed services that it calls are undone without its compensation");
+        } else if (step.doubt().expectsChange() && !step.doubt().compensates() && tables.countStatements() > 0
+                && transaction.completion.branches().get(0).resource == resource
+                && (tables.getChanges().missedUpdates() != 0 || tables.hasOnlyEmptyQueries())) {
+            step.doubt().warnOfEmptyWork("one of its writes has changed no row, but a rollback runs its entire compensation. "
+                    + "Check the number of rows and throw, or let the compensation take the result");
         }
         for (GlobalTransaction caller : step.listSuspended()) {
             Pool.Lease lease = caller.completion.findLease(resource);

@@ -27,6 +27,11 @@ final class TableWatch {
             + "bool_or(mode not in ('AccessShareLock', 'RowShareLock')) from pg_catalog.pg_locks "
             + "join pg_catalog.pg_class c on c.oid = relation where pid = pg_backend_pid() and relkind in ('r', 'p', 'f') "
             + "and relnamespace <> 'pg_catalog'::regnamespace and not starts_with(relname, 'assent_') group by 1";
+    private static final String CHANGED_TABLES = "select from pg_catalog.pg_locks join pg_catalog.pg_class c on c.oid = relation "
+            + "where pid = pg_backend_pid() and mode not in ('AccessShareLock', 'RowShareLock') "
+            + "and not starts_with(relname, 'assent_') and (relkind = 'f' or not current_setting('track_counts')::bool "
+            + "or relkind = 'r' and pg_stat_get_xact_tuples_inserted(c.oid) + pg_stat_get_xact_tuples_updated(c.oid) "
+            + "+ pg_stat_get_xact_tuples_deleted(c.oid) > 0)";
     /** These two forms only spare a warning: such a statement waits for the lock of a row that it would otherwise miss. */
     private static final Pattern PLAIN_INSERT = Pattern.compile(Jdbc.LEADING + "insert\\b(?!.*\\b(?:select|ignore)\\b)");
     private static final Pattern SIMPLE_CHANGE = Pattern.compile(Jdbc.LEADING + "(?:update|delete\\s+from)\\s+"
@@ -77,6 +82,7 @@ final class TableWatch {
     /** These are estimates from the statements and their results. */
     private boolean hasQueried;
     private boolean hasChangedRows;
+    private boolean hasCountedRows;
     private boolean hasMissedRows;
     private boolean hasCalledAt;
     private boolean hasLocked;
@@ -114,6 +120,7 @@ final class TableWatch {
         firstQuery = hasQueried ? firstQuery : transaction.findBoundary();
         hasQueried |= isQuery;
         hasChangedRows |= changes;
+        hasCountedRows |= changes && !isQuery;
         hasMissedRows |= !changes && transaction.completion.isNested() && Jdbc.startsWithWrite(sql);
         hasCalledAt = hasCalledAt || session.isMysql() && sql != null && BEGINS_AT.matcher(sql).find();
         if (changes && transaction.completion.isNested()) {
@@ -184,7 +191,8 @@ final class TableWatch {
         changes = new StepTransactions.Changes(changes.written() | bit,
                 changes.modified() | (named && target.group(1) == null ? bit : 0),
                 changes.missedRows() || missed,
-                changes.missedUpdates() | (missed && target.group().toLowerCase(Locale.ROOT).contains("update") ? table : 0));
+                named && target.group(1) != null ? changes.missedUpdates() & ~table // the second half of an upsert
+                        : changes.missedUpdates() | (missed && !target.group().matches("(?is).*\\bdelete\\s.*") ? table : 0));
     }
 
     /** Of a step or callback. Its queries may have written anything, unless a statement has evidently changed rows. */
@@ -200,6 +208,16 @@ final class TableWatch {
     /** In a joined request. The server knows of a function's writes, but also counts a statement that has matched no row. */
     boolean mayHaveChangedRows() {
         return hasChangedRows || (!hasMissedRows || session.isExposed()) && !listWrites().isEmpty();
+    }
+
+    /** PostgreSQL: whether only queries seem to have written, and its counts, which may include earlier work, deny that. */
+    boolean hasOnlyEmptyQueries() throws SQLException {
+        if (hasCountedRows || !session.isPostgresql() || session.isExposed()) {
+            return false;
+        }
+        try (PreparedStatement statement = session.driver.prepareStatement(CHANGED_TABLES)) {
+            return !session.run(statement, statement::executeQuery).next();
+        }
     }
 
     /** MariaDB and MySQL: whether a statement has named a procedure that begins an AT branch. */

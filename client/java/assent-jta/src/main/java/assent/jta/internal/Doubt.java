@@ -8,6 +8,9 @@ public interface Doubt {
     /** For work that is usually correct. It throws only with {@code assent.strict=all}. */
     void warn(String reason);
 
+    /** Only {@code assent.refused} makes it throw. */
+    void warnOfEmptyWork(String reason);
+
     /** Whether its compensation assumes that it has changed rows, or it compensates a step that has. */
     boolean expectsChange();
 

@@ -46,7 +46,7 @@ final class CompensationCheck {
             if (token == IS_KNOWN || token > IS_KNOWN && (changes.modified() & ~token) != 0) {
                 doubt.warn("its compensation changes a table that the step has not written. If the step has declined, it must "
                         + "throw. The steps and listed services that it calls are undone without its compensation");
-            } else if ((changes.missedUpdates() & ~changes.written()) != 0) {
+            } else if (changes.missedUpdates() != 0) {
                 doubt.warnOfEmptyWork("an UPDATE of its " + call.op() + " has matched no row, but that counts as done. Throw or "
                         + "return false to have it repeated");
             }

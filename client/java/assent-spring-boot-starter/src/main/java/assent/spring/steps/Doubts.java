@@ -62,8 +62,8 @@ final class Doubts {
             }
         }
 
-        /** Only {@code assent.refused} refuses it. */
-        void warnOfEmptyWork(String reason) {
+        @Override
+        public void warnOfEmptyWork(String reason) {
             if (!isReviewed(step)) {
                 jta.reportListedDoubt(DoubtfulWork.EMPTY_ACTIONS, "the step " + step.name + " may be wrong: " + reason);
             }
