@@ -758,8 +758,18 @@ def test_the_confirms_of_a_transaction_take_turns(shop, client):
         accounts.append(shop.account)
     shop.inside["confirm"] = count_running
     with client.transaction(wait=90):
-        shop.send(*[(shop.tcc, 1, account) for account in accounts])
+        for account in accounts:  # the cluster would order the confirms of one service
+            shop.steps._settings = f"{shop.url}/{account}", [KEY.encode()]
+            shop.send((shop.tcc, 1, account))
     assert counts == [1, 1, 1]
+
+
+@for_kinds(["fastapi-asyncpg-postgresql"])
+def test_the_confirms_of_a_service_follow_the_order_of_its_steps(shop, client):
+    with client.transaction(wait=90) as tx:
+        shop.send(*[(shop.tcc, amount) for amount in range(1, 9)])
+    shop.check(tx, "COMMITTED", 144)
+    assert [amount for name, amount, *_ in shop.events if name == "confirm"] == list(range(1, 9))
 
 
 @for_kinds(["wsgi-psycopg-postgresql"])

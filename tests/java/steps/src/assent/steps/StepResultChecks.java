@@ -13,6 +13,7 @@ import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
+import java.net.URI;
 import java.sql.Connection;
 import java.util.List;
 import java.util.Set;
@@ -113,8 +114,15 @@ record StepResultChecks(Service s) {
                         () -> reads.size() > 1 || !Service.connect(s.database).queryForList(waiters).isEmpty());
             }
         });
-        String xid = s.run(true, () -> List.of(1, 2).forEach(line -> s.stock.promise(account, script)));
-        Service.awaitEnd(xid);
+        String xid;
+        // The cluster would order the confirms of one service.
+        try (Service other = new Service(s.database, new int[] {Service.findFreePort(), URI.create(s.url).getPort()})) {
+            xid = other.run(true, () -> {
+                other.stock.promise(account, script);
+                other.call(s, () -> s.stock.promise(account, script));
+            });
+            Service.awaitEnd(xid);
+        }
         assertEquals(s.database.startsWith("jdbc:postgresql") ? List.of() : List.of(2), Service.connect(s.database).queryForList(
                 "select state from assent_branch where xid = ? and branch = '!confirms'", Integer.class, xid)); // as in Python
         assertEquals(20, readBalance(s.database, account));
