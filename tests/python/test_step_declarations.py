@@ -346,3 +346,37 @@ def test_an_audit_row_does_not_hide_an_update_of_no_row(sqlite, caplog, found, u
     with stacks.expect_report(report, message, caplog):
         run((trial := Trial()).run(step))
         run(trial.finish("cancel"))
+
+
+def test_a_reassigned_parameter_and_an_idle_confirm_are_logged(sqlite, caplog):
+    def change(session, amount: int):
+        session.execute(sqlalchemy.text(f"update account set balance = balance + {amount}"))
+
+    def limit(session, amount: int):
+        amount = min(amount, 10)
+        change(session, amount)
+
+    def read(session):
+        session.execute(sqlalchemy.text("select 1"))
+
+    sqlite.run("insert into account values ('a', 0)")
+    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
+    for function, cancel, confirm, message, report in [
+            (limit, change, change, "assigns to its parameter amount", "logged"), (limit, limit, limit, "assigns", ""),
+            (change, change, read, "used the database and changed no row", "logged"),
+            (change, change, lambda session: None, "changed no row", "")]:
+        step = assent.Steps(engine).tcc_step(confirm=confirm, cancel=cancel)(function)
+        with stacks.expect_report(report, message, caplog):
+            run((trial := Trial()).run(lambda: step(25)))
+            run(trial.finish("confirm"))
+
+
+def test_a_saga_that_outlives_the_rollback_of_its_block_is_logged(assent_client, caplog):
+    for fails, context, report in (False, contextlib.nullcontext, ""), (True, assent.outside, ""), (
+            True, contextlib.nullcontext, "logged"):
+        with stacks.expect_report(report, "stays although", caplog), contextlib.suppress(KeyError):
+            with assent_client.transaction(strict="all"):
+                with context():
+                    assent_client.saga([assent.Step("", "")])
+                if fails:
+                    raise KeyError

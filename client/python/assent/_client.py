@@ -18,7 +18,7 @@ from ._errors import Error, OutcomeUnknown
 from ._guard import query_outcome, run_guarded
 from ._json import name_fields
 from ._local import is_connector, open_local
-from ._scope import install_early_hooks
+from ._scope import install_early_hooks, watch_submission
 from ._state import State, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transaction import AsyncTransaction, Mode, Transaction, begin_new, check_urls, report, run_global
 from ._transport import Token, Trace, Transport, quote
@@ -104,7 +104,10 @@ class BaseClient:
         # Drawn here, so that OutcomeUnknown can name it.  Increasing xids keep the indexes of guard rows compact.
         xid = xid if xid is not None else f"{time.time_ns() // 1000:014x}{secrets.token_hex(9)}"
         submitted = await self._transport.post(path, xid=xid, wait_ms=limit_wait_ms(wait), **fields)
-        return await await_end(self._transport, parse_state(submitted), deadline)
+        state = await await_end(self._transport, parse_state(submitted), deadline)
+        if not fields.get("parent") and state.status not in ("ROLLING_BACK", "ROLLED_BACK"):
+            watch_submission()
+        return state
 
 
 class AsyncClient(BaseClient):

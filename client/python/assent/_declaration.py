@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import dis
 import functools
 import http
 import inspect
@@ -69,6 +70,14 @@ class Function:
     def result_type(self) -> Any:
         return self._resolve(self.signature.return_annotation)
 
+    @functools.cached_property
+    def reassigned(self) -> set[str]:
+        """The parameters to which its code assigns another value."""
+        code = getattr(self._inner, "__code__", None)
+        stores = (one for one in dis.get_instructions(code) if one.opname.startswith("STORE_")) if code else ()
+        names = (one.argval for one in stores if "FAST" in one.opname or "DEREF" in one.opname)
+        return {name[0] if isinstance(name, tuple) else name for name in names} & self.parameters.keys()
+
     def has_result_type(self) -> bool:
         return self.signature.return_annotation is not EMPTY
 
@@ -126,6 +135,15 @@ class Declaration:
     def expects_change(self) -> bool:
         """Otherwise the callbacks can tell what the step has done."""
         return not self.keeps_result and not self.always_compensates
+
+    def check_reassignments(self) -> None:
+        """A callback that assigns to the parameter too may derive the same value."""
+        for callback in self.callbacks.values() if self.function.reassigned else ():
+            for name in sorted(self.function.reassigned & callback.parameters.keys() - callback.reassigned):
+                warn_once(
+                    f"the step {self.name} assigns to its parameter {name}, but {callback.name} gets the caller's "
+                    "value: use another variable, and return what the callback needs as the result"
+                )
 
     def runs_callback(self, verdict: str) -> bool:
         return verdict == "RUN" or (verdict == "EMPTY" and self.always_compensates)

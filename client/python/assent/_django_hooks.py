@@ -298,12 +298,12 @@ def check_enclosing(is_strict: bool) -> None:
             report_enclosing(f"an atomic() of {wrapper.alias!r}", "leave atomic() or ATOMIC_REQUESTS", refuses)
 
 
-def watch_enclosing_atomics() -> None:
-    """A transaction() has committed."""
+def watch_enclosing_atomics(warning: str = "") -> None:
+    """A transaction() has committed, or the work that `warning` describes."""
     for wrapper in connections.all(initialized_only=True) if settings.configured else ():
         for depth, atomic in enumerate(wrapper.atomic_blocks, 1):
             if not atomic._from_testcase:
-                message = (
+                message = warning or (
                     f"an atomic() of {wrapper.alias!r} has rolled back, but a transaction() inside it stays committed: "
                     "leave atomic() or ATOMIC_REQUESTS first, and join that database in the transaction()"
                 )

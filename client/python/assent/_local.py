@@ -51,6 +51,7 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
     """A framework's `connection` has run `sql` in a block."""
     commands = parse_savepoints(sql)
     if (local := enlisted.get(id(driver))) is not None:
+        local.has_statements = True
         local.has_called_routine |= calls_routine(sql)
         local.has_hidden_write |= local.has_called_routine or has_writing_clause(sql)
         local.has_written |= is_write or local.has_called_routine
@@ -97,6 +98,7 @@ class Local:
         self.usage: TableUsage | None = None
         self.settings: LocalSettings | None = None  # of a joined request
         self.has_called_routine = self.has_written = False  # the second includes the first
+        self.has_statements = False  # of the application, through a framework
         self.has_hidden_write = False  # a query may have written, through a routine or a WITH clause
         self.transactions = 0  # of the handler of a joined request, in which each is only a savepoint
         self.writing_transactions = 0  # the same up to its last write

@@ -26,6 +26,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, Literal
 
+from ._blocking import is_blocking
 from ._errors import Error
 
 if TYPE_CHECKING:
@@ -573,6 +574,19 @@ def check_inner_block(name: str) -> Callable[[], None]:
         return lambda: None
     scope.check_write(name)
     return functools.partial(scope.record_write, name)
+
+
+def watch_submission() -> None:
+    """A saga, TCC or message has been submitted, and does not share the outcome of the work around it."""
+    message = (
+        "a saga, tcc() or message() stays although the block or atomic() that submitted it rolls back, or may do so: "
+        "use steps or the outbox, pass parent=, or submit it in assent.outside()"
+    )
+    if isinstance(scope := current.get(), Block):
+        scope.final_checks[message] = lambda: warn_once(message) if scope.has_failed or scope.is_joined else None
+    elif "django.db" in sys.modules and is_blocking.get() and not (scope and scope.is_deliberate):
+        with contextlib.suppress(ImportError):  # sagas do not need a supported version
+            install_hooks("._django_hooks").watch_enclosing_atomics(message)
 
 
 def report_enclosing(name: str, remedy: str, refuses: bool) -> None:

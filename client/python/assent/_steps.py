@@ -113,6 +113,7 @@ class Execution:
     """One call of a step."""
 
     def __init__(self, steps: "Steps", declaration: Declaration, arguments: Mapping[str, Any]) -> None:
+        declaration.check_reassignments()
         self.declaration = declaration
         self.call: Call | None = None  # once it is registered
         self._steps = steps
@@ -593,6 +594,8 @@ def report_no_write(declaration: Declaration, work: Work, block: Block, cause: N
             block,
             f"{function.name} has changed no row, but counts as done: raise its errors, and list its tenant as context",
         )
+    elif work.local.has_statements and block.step is not None and block.step.op == "confirm":
+        warn_once(f"{function.name} has used the database and changed no row, but counts as done: to fail, raise")
 
 
 def bind_arguments(declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]) -> dict[str, Any]:

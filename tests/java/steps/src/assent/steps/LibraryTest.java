@@ -16,6 +16,7 @@ import static org.springframework.transaction.TransactionDefinition.PROPAGATION_
 
 import assent.client.AssentException;
 import assent.client.Guard;
+import assent.client.Step;
 import assent.jta.DoubtfulWork;
 import assent.spring.steps.SagaStep;
 import assent.steps.Shop.Code;
@@ -35,9 +36,13 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.Arrays;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.SortedSet;
+import java.util.TreeSet;
 import java.util.UUID;
 import java.util.concurrent.FutureTask;
 import java.util.function.Consumer;
@@ -94,6 +99,14 @@ class LibraryTest {
 
         public void undo(int script, int undoScript) {
             Shop.runScript(undoScript);
+        }
+
+        @SagaStep(compensate = "unsort")
+        public void sort(int script, SortedSet<String> names) {
+            Shop.runScript(script);
+        }
+
+        public void unsort(int script, SortedSet<String> names) {
         }
     }
 
@@ -306,6 +319,23 @@ class LibraryTest {
             s.jdbc().update("update coupon set n = n where n = 0");
             s.jdbc().update("insert into coupon select max(n) + 1 from coupon");
         }));
+    }
+
+    @Test
+    void aSagaThatOutlivesTheRollbackOfItsSubmitterIsReported() {
+        for (boolean commits : List.of(true, false)) {
+            String xid = UUID.randomUUID().toString();
+            assertEquals(commits ? List.of() : List.of(xid), StepsTest.collectWarnings("assent.client", "The saga", () ->
+                    s.run(commits, () -> CLIENT.saga(xid).step(Step.of("nothing", "", null)).submit(Duration.ZERO))));
+        }
+    }
+
+    @Test
+    void aLostComparatorIsReported() {
+        for (Comparator<String> order : Arrays.asList(null, String.CASE_INSENSITIVE_ORDER)) {
+            assertEquals(order == null ? 0 : 1, StepsTest.collectWarnings("assent.spring", "This may be", () ->
+                    s.run(true, () -> steps.sort(store(write), new TreeSet<>(order)))).size());
+        }
     }
 
     @ParameterizedTest

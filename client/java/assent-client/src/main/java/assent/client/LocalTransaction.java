@@ -3,6 +3,7 @@ package assent.client;
 import assent.client.internal.CallThreads;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.Map;
 import javax.sql.DataSource;
 
 /** Runs the guard's work in a transaction of its own, which has ended when the call returns. */
@@ -31,6 +32,14 @@ final class LocalTransaction {
         } finally {
             call.end(committed);
         }
+    }
+
+    /** A saga or message with these fields has been submitted, and ignores the thread's transaction. Returns {@code state}. */
+    static TransactionState watchEnclosing(Map<String, Object> fields, TransactionState state) {
+        if (HAS_SPRING && !fields.containsKey("parent") && !state.status().matches("ROLL(?:ING|ED)_BACK")) {
+            SpringTransaction.warnUnlessCommitted(state.xid());
+        }
+        return state;
     }
 
     /** Whether {@code assent.strict} is set, as a system property or in a Spring application. */

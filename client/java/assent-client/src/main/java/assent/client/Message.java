@@ -37,7 +37,7 @@ public final class Message {
 
     /** Sends the message unconditionally and waits up to {@code wait} for its delivery. */
     public TransactionState submit(Duration wait) {
-        return client.postAndWait("/transaction/message", fields, wait);
+        return LocalTransaction.watchEnclosing(fields, client.postAndWait("/transaction/message", fields, wait));
     }
 
     /**

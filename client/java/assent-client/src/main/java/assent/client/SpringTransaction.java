@@ -26,6 +26,7 @@ import org.springframework.util.ReflectionUtils;
 final class SpringTransaction {
     private static final System.Logger LOG = System.getLogger("assent.client");
     private static final AtomicBoolean WARNED = new AtomicBoolean();
+    private static final AtomicBoolean WARNED_OF_SUBMISSION = new AtomicBoolean();
     private static final AtomicBoolean WARNED_OF_DIALECT = new AtomicBoolean();
     /** The guard's result is a statement about what has been committed, so it cannot wait for an enclosing transaction. */
     private static final TransactionDefinition DEFINITION =
@@ -85,6 +86,22 @@ final class SpringTransaction {
         watch.prepareCommit(status::flush);
         commit(manager, status);
         return result;
+    }
+
+    static void warnUnlessCommitted(String xid) {
+        if (TransactionSynchronizationManager.isActualTransactionActive()
+                && TransactionSynchronizationManager.isSynchronizationActive()) {
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void afterCompletion(int outcome) {
+                    if (outcome == STATUS_ROLLED_BACK || outcome == STATUS_UNKNOWN && !WARNED_OF_SUBMISSION.getAndSet(true)) {
+                        LOG.log(Level.WARNING, "The saga or message {0} stays although the transaction that submitted it rolls "
+                                + "back or may do so. Use declared steps or the outbox, or Propagation.NOT_SUPPORTED if that is "
+                                + "intended", xid);
+                    }
+                }
+            });
+        }
     }
 
     private static void commit(PlatformTransactionManager manager, TransactionStatus status) throws SQLException {

@@ -11,6 +11,8 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
+import java.util.SortedMap;
+import java.util.SortedSet;
 import java.util.function.Consumer;
 import org.springframework.util.ReflectionUtils;
 
@@ -20,12 +22,19 @@ final class Comparison {
     /** The pairs whose comparison is running, which ends a cycle. */
     private final Map<Object, Object> open = new IdentityHashMap<>();
 
+    /** The visitor gets it instead of a difference, because a callback may not need the order. */
+    record LostComparator(Object value) {
+    }
+
     Comparison(Consumer<Object> visitor) {
         this.visitor = visitor;
     }
 
     /** Returns the path and kind of the first difference, without the values; or null. */
     String findDifference(Object value, Object copy) {
+        if (findComparator(value) != null && findComparator(copy) == null) {
+            visitor.accept(new LostComparator(value));
+        }
         if (value == copy) {
             return null;
         } else if (value == null || copy == null) {
@@ -50,6 +59,11 @@ final class Comparison {
             return Objects.deepEquals(value, copy) ? null : " changes";
         }
         return open.get(value) == copy ? null : compareFields(value, copy);
+    }
+
+    private static Object findComparator(Object value) {
+        return value instanceof SortedMap<?, ?> map ? map.comparator()
+                : value instanceof SortedSet<?> set ? set.comparator() : null;
     }
 
     private String compareElements(Collection<?> elements, Collection<?> others) {

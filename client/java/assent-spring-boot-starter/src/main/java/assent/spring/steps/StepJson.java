@@ -17,14 +17,20 @@ import com.fasterxml.jackson.databind.deser.DefaultDeserializationContext;
 import com.fasterxml.jackson.databind.json.JsonMapper;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.lang.reflect.Type;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Consumer;
 import org.springframework.util.ClassUtils;
 
 /** The arguments and results of steps as JSON. A value that a callback would not get back as it is causes an exception. */
 final class StepJson {
+    private static final System.Logger LOG = System.getLogger("assent.spring");
+
+    private final Set<String> warned = ConcurrentHashMap.newKeySet();
     private final JsonMapper mapper;
 
     /** The application's own mapper is not used, because its settings serve its API and may change with that. */
@@ -139,10 +145,18 @@ final class StepJson {
             throw new IllegalArgumentException("cannot write the " + what + " of the step " + step.name + " as JSON: "
                     + e.getMessage(), e);
         }
-        String difference = new Comparison(visitor).findDifference(value, decode(step, what, type, encoded));
+        String difference = new Comparison(part -> {
+            if (!(part instanceof Comparison.LostComparator)) {
+                visitor.accept(part);
+            } else if (warned.add(step.name + " " + what)) {
+                LOG.log(Level.WARNING, "This may be a mistake: {0}", "the " + what + " of the step " + step.name + " loses its "
+                        + "comparator as JSON, so its callbacks get other lookups and another order. Pass a list or a plain map");
+            }
+        }).findDifference(value, decode(step, what, type, encoded));
         if (difference != null) {
             throw new IllegalArgumentException("the " + what + " of the step " + step.name + " would not reach its callbacks "
-                    + "unchanged as JSON: the value" + difference + ". Declare its exact type");
+                    + "unchanged as JSON: the value" + difference + ". Declare its exact type, and remove "
+                    + "annotations that hide or shorten it");
         }
         return encoded;
     }
