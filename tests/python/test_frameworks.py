@@ -166,6 +166,18 @@ def test_a_message_is_sent_although_a_hook_fails(assent_client, sqlite, layer):
 
 
 @pytest.mark.parametrize("layer", [stacks.Session, stacks.Django])
+def test_a_message_without_a_write_is_logged(assent_client, sqlite, layer, caplog):
+    async def test(layer):
+        for account, report in ("a", ""), ("missing", "logged"):
+            with stacks.expect_report(report, "its message is sent", caplog), servers.serve(lambda request: (425, b"")) as url:
+                with assent_client.message_on_commit(layer.handle, [assent.Step("")], query_url=url):
+                    await layer.execute(f"update account set balance = 1 where id = '{account}'")
+
+    sqlite.run("insert into account values ('a', 0)")
+    Stack(layer, "sqlite3", "sqlite").run(sqlite, test)
+
+
+@pytest.mark.parametrize("layer", [stacks.Session, stacks.Django])
 def test_a_failed_hook_does_not_report_a_rollback(assent_client, bank, layer):
     def refuse():
         raise assent.Refused("too late")

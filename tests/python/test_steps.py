@@ -726,6 +726,16 @@ def test_a_step_that_leaves_no_write(shop, client, caplog):
         shop.check(tx, "COMMITTED", 101 + amount)
 
 
+@for_kinds(["wsgi-psycopg-postgresql"])
+def test_a_step_that_matches_no_row_within_a_savepoint(shop, client, caplog, resources):
+    for account, report in (f"{shop.account}-missing", "logged"), (shop.account, ""):
+        shop.inside["saga"] = lambda _: DjangoAccount.objects.using("steps").filter(id=account).update(balance=5)
+        with stacks.expect_report(report, "changed no row", caplog), client.transaction(strict="all") as tx:
+            tx.join("postgresql", "steps")
+            with transaction.atomic("steps"):
+                shop.saga(0, account=shop.account)
+
+
 @for_kinds(["fastapi-psycopg-postgresql", "wsgi-psycopg-postgresql"])
 def test_a_step_in_a_block_that_refuses_all(shop, client):
     def write_in_hook(_):

@@ -120,6 +120,15 @@ def test_a_lock_wait_ends_at_the_deadline(client, bank, side):
     assert execute(connection, setting) == before
 
 
+@pytest.mark.parametrize("side", [0, 1])
+def test_a_lock_after_the_snapshot_is_logged(client, bank, caplog, side):
+    for suffix, report in (" for update", ""), ("", "logged" * side):
+        with stacks.expect_report(report, "take the lock first", caplog), client.transaction(strict="all") as tx:
+            tx.join(bank.servers[side].name, bank.connections[side])
+            execute(bank.connections[side], f"select balance from account where id = '{bank.account}'{suffix}")
+            tx.lock(f"{bank.account}{len(suffix)}")
+
+
 def test_a_branch_cannot_commit_alone(client, bank):
     with client.transaction(wait=90) as tx:
         bank.transfer(tx)

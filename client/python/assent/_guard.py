@@ -14,7 +14,7 @@ from ._errors import Error, Refused
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
 from ._local import Local, is_connector, open_local
 from ._rows import FIRST_STATES, Rows
-from ._savepoints import Markers, NoWrite, check_losses, explain_no_write, has_work
+from ._savepoints import Markers, NoWrite, check_losses, explain_no_write, has_only_counted_writes, has_work
 from ._scope import (
     Block,
     HandlerScope,
@@ -70,6 +70,10 @@ NO_CHANGE = (
     "raise assent.Refused; if it needs no write, enter the block in assent.outside()"
 )
 NO_WRITE = "a guarded block has caught an error and left no write, but counts as done: raise the error"
+NO_WRITE_FOR_MESSAGE = (
+    "a block of message_on_commit() has changed no row, but its message is sent, even after a `return`: to decline, "
+    "raise an exception; if it needs no write, use message()"
+)
 NO_ROW = (
     "the queries of a step, action or try have changed no row, but it counts as done, and a rollback will compensate "
     "it: check their results, and raise an exception to decline"
@@ -246,6 +250,8 @@ class GuardedBlock:
             if verdict == "RUN":
                 if cause := explain_no_write(scope, local.owner):
                     await self._judge_no_write(scope, cause, may_have_written, handler)
+                elif self.expects_change and not may_have_written and has_only_counted_writes(scope, local.owner):
+                    warn_once(NO_ROW)
                 check_losses(scope)
             if self._before_commit is not None and verdict == "RUN":
                 await self._before_commit()
@@ -394,7 +400,15 @@ def run_guarded(
     local: Local, table: str, call: Call, on_commit: Callable[[], Awaitable[object]] | None = None
 ) -> contextlib.AbstractAsyncContextManager[str]:
     """For the sender of a message, which promises nothing about other databases."""
-    return GuardedBlock(local, table, call, flags_outside_writes=False).run(on_commit, is_strict=False, handler=None)
+
+    def report(scope: Block, cause: NoWrite) -> None:
+        report_no_write(scope, cause)
+        if cause == "none" and not scope.has_declared_work and not has_work(scope):
+            warn_once(NO_WRITE_FOR_MESSAGE)
+
+    block = GuardedBlock(local, table, call, flags_outside_writes=False)
+    block.report_no_write = report
+    return block.run(on_commit, is_strict=False, handler=None)
 
 
 async def record_contradiction(connection: object, table: str, call: Call) -> None:

@@ -54,6 +54,7 @@ class Effect:
     is_undone: bool = False
     may_exist: bool = False  # a failed insert, by which an application may only ask whether the row exists
     savepoint: str = ""  # the first that has rolled back around it
+    is_counted: bool = False  # by the server, and PostgreSQL also counts a write that matches no row
 
 
 def find_scope() -> Scope | None:
@@ -132,6 +133,10 @@ def explain_no_write(block: Block, connection: object) -> NoWrite | None:
     if writes := [effect for effect in effects if effect.kind == "write"]:
         return "undone" if all(write.is_undone for write in writes) else None
     return "failed" if any(effect.kind == "failed statement" for effect in effects) else "none"
+
+
+def has_only_counted_writes(block: Block, connection: object) -> bool:
+    return all(one.is_counted for one in block.effects[-1] if one.connection is connection and one.kind == "write")
 
 
 def has_work(block: Block) -> bool:
@@ -261,7 +266,7 @@ class Markers:
         if writes is not None and work is not None and writes > work[1]:
             work[0].kind = "write"
         if writes is not None and scope is not None:
-            self._work = Effect("statement", f"a write to {self._name}", self._owner), writes
+            self._work = Effect("statement", f"a write to {self._name}", self._owner, is_counted=True), writes
             record_effect(scope, self._work[0])
 
     def _name_row(self) -> tuple[str, str]:

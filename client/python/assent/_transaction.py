@@ -54,12 +54,16 @@ if TYPE_CHECKING:
 
 Mode = Literal["XA", "AT", "TCC"]
 
-# The leader commits the branches that the application has not reported within this time after the decision.
 UNDEFINED_OBJECT = "42704"
+EARLY_READ = (
+    "lock() follows a read at {}, whose snapshot hides what the lock's previous holder commits: take the lock first, "
+    "or read with SELECT FOR UPDATE"
+)
 PARENT_WRITE = (
     "a nested transaction() has rolled back, but what it wrote on a connection of its parent commits: put a savepoint "
     "around it, or let its error leave the parent"
 )
+# The leader commits the branches that the application has not reported within this time after the decision.
 FINISH_MS = 500
 # The limit for a request whose failure changes no outcome.
 REPORT_SECONDS = 3.0
@@ -655,6 +659,9 @@ class AsyncTransaction(BaseTransaction):
     async def lock(self, resource: str, *, shared: bool = False, wait: float = 0) -> int:
         """Hold a lock until the transaction ends, and return its fencing token.  FROZEN after `wait` seconds."""
         self._check_open()
+        for _, name, local in self._members:
+            if local.usage is not None and local.usage.has_old_snapshot():
+                warn_once(EARLY_READ.format(name))
         mode, pause = "shared" if shared else "exclusive", 0.01
         lock = await post_undecided(
             self._transport, "freeze", xid=self.xid, resource=resource, mode=mode, wait_ms=int(1000 * wait)

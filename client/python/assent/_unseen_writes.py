@@ -241,6 +241,9 @@ class TableUsage:
     def _has_read(self, table: str) -> bool:
         return any(table in text and table in WORD.findall(text) for text in self._reads.copy())
 
+    def has_old_snapshot(self) -> bool:
+        return self._has_snapshot and bool(self._reads) and self._tables.policy != "allow"
+
     def note_commit(self, written: set[str]) -> None:
         for table in written if self._reads else ():
             self._stale[table] = self._has_read(table)
