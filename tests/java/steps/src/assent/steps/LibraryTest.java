@@ -17,6 +17,7 @@ import static org.springframework.transaction.TransactionDefinition.PROPAGATION_
 import assent.client.AssentException;
 import assent.client.Guard;
 import assent.client.Step;
+import assent.client.Tcc;
 import assent.jta.DoubtfulWork;
 import assent.spring.steps.SagaStep;
 import assent.steps.Shop.Code;
@@ -49,6 +50,9 @@ import java.util.function.Consumer;
 import org.apache.ibatis.annotations.CacheNamespace;
 import org.apache.ibatis.annotations.Select;
 import org.apache.ibatis.annotations.Update;
+import org.hibernate.Session;
+import org.hibernate.annotations.Filter;
+import org.hibernate.annotations.FilterDef;
 import org.jdbi.v3.core.Jdbi;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
@@ -60,6 +64,8 @@ import org.junit.jupiter.params.provider.ValueSource;
 import org.mybatis.spring.SqlSessionFactoryBean;
 import org.mybatis.spring.SqlSessionTemplate;
 import org.springframework.dao.DataAccessException;
+import org.springframework.http.HttpEntity;
+import org.springframework.http.HttpHeaders;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.scheduling.TaskScheduler;
 import org.springframework.scheduling.config.FixedRateTask;
@@ -81,6 +87,8 @@ class LibraryTest {
 
     @Entity
     @Table(name = "ticket")
+    @FilterDef(name = "recent")
+    @Filter(name = "recent", condition = "id > 0")
     static class Ticket {
         @Id
         @GeneratedValue(strategy = GenerationType.TABLE, generator = "tickets")
@@ -125,7 +133,7 @@ class LibraryTest {
         Service.connect(POSTGRESQL).batchUpdate("create table ticket (id bigint primary key, version int)",
                 "create table ticket_id (name text primary key, n bigint)", "insert into ticket values (-1, 0)");
         s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a", "assent.strict=all",
-                "shop.scripts=true");
+                "shop.scripts=true", "server.forward-headers-strategy=framework");
         unit = s.context.getBean(EntityManagerFactory.class);
         entities = SharedEntityManagerCreator.createSharedEntityManager(unit);
         steps = s.context.getBean(Scripts.class);
@@ -222,6 +230,29 @@ class LibraryTest {
             s.jdbc().execute("set local search_path = tenant, public");
             steps.run(store(write), store(() -> add(-1)));
         });
+    }
+
+    @Test
+    void aStepWithoutTheFilterOfItsCallerIsReported() {
+        int other = openAccount(POSTGRESQL);
+        Code enable = () -> entities.unwrap(Session.class).enableFilter("recent");
+        assertWarns(s, null, () -> s.run(true, () -> {
+            enable.run();
+            steps.run(store(() -> List.of(enable, () -> s.stock.add(other, 1, Way.JPA)).forEach(Shop::run)), 0);
+        }));
+        checkListed(DoubtfulWork.SCHEMAS, "lacks the filter recent", () -> {
+            enable.run();
+            steps.run(store(() -> s.stock.add(account, 1, Way.JPA)), store(() -> add(-1)));
+        });
+    }
+
+    @Test
+    void aRequestWithAForwardedPrefixJoins() {
+        HttpHeaders headers = new HttpHeaders();
+        headers.add("X-Forwarded-Prefix", "/gateway");
+        s.run(true, () -> s.context.getBean(RestTemplate.class).postForEntity(
+                s.url + "/run/" + store(write), new HttpEntity<>(headers), String.class));
+        assertEquals(1, readBalance(POSTGRESQL, account));
     }
 
     @Test
@@ -327,6 +358,9 @@ class LibraryTest {
             String xid = UUID.randomUUID().toString();
             assertEquals(commits ? List.of() : List.of(xid), StepsTest.collectWarnings("assent.client", "The saga", () ->
                     s.run(commits, () -> CLIENT.saga(xid).step(Step.of("nothing", "", null)).submit(Duration.ZERO))));
+            Tcc tcc = CLIENT.beginTcc(xid + "-tcc", Duration.ofMinutes(5));
+            assertEquals(commits ? List.of() : List.of(tcc.xid()), StepsTest.collectWarnings("assent.client", "The saga",
+                    () -> s.run(commits, () -> tcc.commit(Duration.ZERO))));
         }
     }
 

@@ -34,7 +34,7 @@ final class LocalTransaction {
         }
     }
 
-    /** A saga or message with these fields has been submitted, and ignores the thread's transaction. Returns {@code state}. */
+    /** A saga, TCC or message with these fields has begun, and ignores the thread's transaction. Returns {@code state}. */
     static TransactionState watchEnclosing(Map<String, Object> fields, TransactionState state) {
         if (HAS_SPRING && !fields.containsKey("parent") && !state.status().matches("ROLL(?:ING|ED)_BACK")) {
             SpringTransaction.warnUnlessCommitted(state.xid());

@@ -95,9 +95,9 @@ final class SpringTransaction {
                 @Override
                 public void afterCompletion(int outcome) {
                     if (outcome == STATUS_ROLLED_BACK || outcome == STATUS_UNKNOWN && !WARNED_OF_SUBMISSION.getAndSet(true)) {
-                        LOG.log(Level.WARNING, "The saga or message {0} stays although the transaction that submitted it rolls "
-                                + "back or may do so. Use declared steps or the outbox, or Propagation.NOT_SUPPORTED if that is "
-                                + "intended", xid);
+                        LOG.log(Level.WARNING, "The saga, TCC or message {0} stays although the transaction that submitted it "
+                                + "rolls back or may do so. Use declared steps or the outbox, or Propagation.NOT_SUPPORTED if "
+                                + "that is intended", xid);
                     }
                 }
             });

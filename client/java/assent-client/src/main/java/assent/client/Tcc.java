@@ -56,7 +56,7 @@ public final class Tcc implements AutoCloseable {
     /** Decides to commit and waits up to {@code wait} for the confirms. */
     public TransactionState commit(Duration wait) {
         decided = true; // also if the outcome is unknown
-        return client.postAndWait("/transaction/commit", Map.of("xid", xid), wait);
+        return LocalTransaction.watchEnclosing(Map.of(), client.postAndWait("/transaction/commit", Map.of("xid", xid), wait));
     }
 
     /** Decides to roll back and waits up to {@code wait} for the cancels. */

@@ -28,7 +28,7 @@ public enum DoubtfulWork {
     JDBI_TRANSACTIONS,
     /** The commit writes the changes of a session that the application has closed without a flush. */
     CLOSED_SESSIONS,
-    /** The choice of a schema or database outlasts its connection, or does not reach a step. */
+    /** The choice of a schema or database outlasts its connection, or it or a filter of Hibernate does not reach a step. */
     SCHEMAS;
 
     /** Not part of the API. Its name in a property. */

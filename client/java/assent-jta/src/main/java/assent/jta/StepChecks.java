@@ -92,8 +92,9 @@ final class StepChecks {
         } else if (step.doubt().expectsChange() && !step.doubt().compensates() && tables.countStatements() > 0
                 && transaction.completion.branches().get(0).resource == resource
                 && (tables.getChanges().missedUpdates() != 0 || tables.hasOnlyEmptyQueries())) {
-            step.doubt().warnOfEmptyWork("one of its writes has changed no row, but a rollback runs its entire compensation. "
-                    + "Check the number of rows and throw, or let the compensation take the result");
+            step.doubt().warnUnlessRefused(DoubtfulWork.EMPTY_ACTIONS, "one of its writes has changed no row, but a rollback "
+                    + "runs its entire compensation. Check the number of rows and throw, or let the compensation take the "
+                    + "result");
         }
         for (GlobalTransaction caller : step.listSuspended()) {
             Pool.Lease lease = caller.completion.findLease(resource);

@@ -206,9 +206,9 @@ public final class StepTransactions {
             completion.children().recordVote(branch);
         }
 
-        /** {@code cause} may be null. */
-        public void fail(Throwable cause) {
-            transaction.markForRollback(new AssentException("CONFLICT", "the step " + step + " has failed", cause));
+        /** The calling service learns of {@code detail}, but not of {@code cause}, which may be null. */
+        public void fail(String detail, Throwable cause) {
+            transaction.markForRollback(new AssentException("CONFLICT", "the step " + step + " has failed" + detail, cause));
         }
 
         private JsonNode post(String path, Map<String, Object> fields) {

@@ -7,6 +7,7 @@ import jakarta.persistence.EntityManagerFactory;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import org.springframework.dao.support.DataAccessUtils;
 import org.springframework.orm.jpa.DefaultJpaDialect;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
@@ -50,6 +51,18 @@ public final class EntityManagers {
                 .filter(each -> each instanceof EntityManagerHolder holder && holder.getEntityManager().isOpen())
                 .map(holder -> ((EntityManagerHolder) holder).getEntityManager().getDelegate())
                 .filter(session -> !(BootClasses.HAS_HIBERNATE && HibernateSupport.isEmpty(session))).toList();
+    }
+
+    /** The filters of Hibernate that each of the thread's entity managers has enabled, by its factory. */
+    public static Map<Object, Set<String>> listFilters() {
+        Map<Object, Set<String>> filters = new HashMap<>();
+        TransactionSynchronizationManager.getResourceMap().forEach((factory, resource) -> {
+            if (BootClasses.HAS_HIBERNATE && resource instanceof EntityManagerHolder holder
+                    && holder.getEntityManager().isOpen()) {
+                filters.put(factory, Set.copyOf(HibernateSupport.listFilters(holder.getEntityManager().getDelegate())));
+            }
+        });
+        return filters;
     }
 
     /** Gives the transaction an entity manager of this unit, unless the unit is resource-local. */

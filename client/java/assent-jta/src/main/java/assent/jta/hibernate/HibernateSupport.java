@@ -108,6 +108,12 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
                 && hibernate.getPersistenceContextInternal().getNumberOfManagedEntities() == 0;
     }
 
+    /** Not part of the API. The filters that are enabled in a session of Hibernate. The question does not make it join. */
+    public static Set<String> listFilters(Object session) {
+        return session instanceof SharedSessionContractImplementor hibernate
+                ? hibernate.getLoadQueryInfluencers().getEnabledFilterNames() : Set.of();
+    }
+
     /** An application may decorate the manager, so only Hibernate's own platforms are known to lead elsewhere. */
     private static boolean isAssent(JtaPlatform platform, AssentJta jta) {
         if (platform == null || platform.getClass().getPackage() == NoJtaPlatform.class.getPackage()) {

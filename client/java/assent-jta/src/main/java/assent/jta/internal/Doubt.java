@@ -1,5 +1,7 @@
 package assent.jta.internal;
 
+import assent.jta.DoubtfulWork;
+
 /** Not part of the API. Takes the reasons why the result of one step or callback may be wrong although nothing has failed. */
 public interface Doubt {
     /** Throws if such work is to be refused. */
@@ -9,7 +11,7 @@ public interface Doubt {
     void warn(String reason);
 
     /** Only {@code assent.refused} makes it throw. */
-    void warnOfEmptyWork(String reason);
+    void warnUnlessRefused(DoubtfulWork kind, String reason);
 
     /** Whether its compensation assumes that it has changed rows, or it compensates a step that has. */
     boolean expectsChange();

@@ -2,6 +2,7 @@ package assent.spring.steps;
 
 import assent.client.Call;
 import assent.client.internal.OwnSql;
+import assent.jta.DoubtfulWork;
 import assent.jta.StepTransactions.Changes;
 import java.sql.Connection;
 import java.util.List;
@@ -47,7 +48,8 @@ final class CompensationCheck {
                 doubt.warn("its compensation changes a table that the step has not written. If the step has declined, it must "
                         + "throw. The steps and listed services that it calls are undone without its compensation");
             } else if (changes.missedUpdates() != 0) {
-                doubt.warnOfEmptyWork("an UPDATE of its " + call.op() + " has matched no row, but that counts as done. Throw or "
+                doubt.warnUnlessRefused(DoubtfulWork.EMPTY_ACTIONS,
+                        "an UPDATE of its " + call.op() + " has matched no row, but that counts as done. Throw or "
                         + "return false to have it repeated");
             }
         }

@@ -63,9 +63,9 @@ final class Doubts {
         }
 
         @Override
-        public void warnOfEmptyWork(String reason) {
+        public void warnUnlessRefused(DoubtfulWork kind, String reason) {
             if (!isReviewed(step)) {
-                jta.reportListedDoubt(DoubtfulWork.EMPTY_ACTIONS, "the step " + step.name + " may be wrong: " + reason);
+                jta.reportListedDoubt(kind, "the step " + step.name + " may be wrong: " + reason);
             }
         }
 

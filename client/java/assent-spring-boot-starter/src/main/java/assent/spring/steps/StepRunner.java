@@ -40,7 +40,7 @@ final class StepRunner {
         private final transient Object result;
 
         ErrorResult(Object result) {
-            super("it has returned an error response, an exception or false", null, true, false);
+            super("it has returned a response that is not 2xx, an exception or false", null, true, false);
             this.result = result;
         }
     }
@@ -113,7 +113,7 @@ final class StepRunner {
             return result;
         } catch (Throwable e) {
             if (attempt != null) {
-                attempt.fail(e);
+                attempt.fail(e instanceof ErrorResult ? ": " + e.getMessage() : "", e);
             }
             if (e instanceof ErrorResult error) {
                 return error.result;

@@ -4,6 +4,7 @@ import assent.client.Call;
 import assent.client.Guard;
 import assent.client.internal.OwnSql;
 import assent.jta.AssentJta;
+import assent.jta.DoubtfulWork;
 import assent.jta.StepTransactions;
 import assent.jta.internal.WorkerWrites;
 import assent.spring.EntityManagers;
@@ -104,6 +105,7 @@ final class StepScope {
             attempt.noteEntities();
             CALLERS.addAll(sessions);
         }
+        Map<Object, Set<String>> filters = HAS_JPA && !isCallback ? EntityManagers.listFilters() : Map.of();
         // The work must neither read the stale entities of open-in-view nor commit changes that no compensation knows.
         Map<Object, Object> views = HAS_JPA ? EntityManagers.unbindViews() : Map.of();
         CurrentStep enclosing = CurrentStep.CURRENT.get();
@@ -118,6 +120,7 @@ final class StepScope {
                 }
                 result = work.run();
                 doubt.noteResult(result);
+                compareFilters(filters, doubt);
             } catch (Throwable e) {
                 rollBack(status, e);
                 throw e;
@@ -128,6 +131,16 @@ final class StepScope {
         } finally {
             CurrentStep.CURRENT.set(enclosing);
             views.forEach(TransactionSynchronizationManager::bindResource);
+        }
+    }
+
+    /** Copying the caller's filters would not help, because the callbacks would still lack them. */
+    private static void compareFilters(Map<Object, Set<String>> callers, Doubts.Call doubt) {
+        if (callers.values().stream().anyMatch(names -> !names.isEmpty())) {
+            EntityManagers.listFilters().forEach((factory, own) -> callers.getOrDefault(factory, Set.of()).stream()
+                    .filter(name -> !own.contains(name)).forEach(name -> doubt.warnUnlessRefused(DoubtfulWork.SCHEMAS,
+                            "its entity manager lacks the filter " + name + ", which its caller has enabled. Enable it in the "
+                            + "step and its callbacks too")));
         }
     }
 

@@ -14,6 +14,7 @@ import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.charset.StandardCharsets;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Objects;
 import java.util.Set;
@@ -140,7 +141,12 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
         String query = request.getQueryString();
         String target = request.getRequestURI() + (query == null ? "" : "?" + query);
         String prefix = request.getContextPath();
-        return List.of(target, target.startsWith(prefix + "/") ? target.substring(prefix.length()) : prefix + target);
+        Set<String> targets = new LinkedHashSet<>(
+                List.of(target, target.startsWith(prefix + "/") ? target.substring(prefix.length()) : prefix + target));
+        if (request instanceof HttpServletRequestWrapper wrapper && wrapper.getRequest() instanceof HttpServletRequest sent) {
+            targets.addAll(listTargets(sent)); // ForwardedHeaderFilter replaces the context path
+        }
+        return List.copyOf(targets);
     }
 
     private static void setVote(AssentPropagation.Joined joined, HttpServletResponse response) {
