@@ -471,6 +471,30 @@ def test_work_beside_the_transaction_misses_its_writes(caller, service, settings
                 assert caller.http.get("/hook").status_code == 200
 
 
+@for_services("fastapi-psycopg", "django-wsgi")
+def test_a_caller_can_use_its_own_table_again_after_a_request(caller, service):
+    with caller.debit(strict="all"):
+        assert caller.credit().status_code == 200
+        servers.execute(caller.connection, f"update account set balance = balance - 1 where id = '{caller.account}'")
+    assert caller.read_balances() == (74, 125)
+
+
+@for_services("fastapi-psycopg", "fastapi-pymysql")
+def test_a_callers_lock_outlasts_the_commit_of_its_request(caller, service, monkeypatch):
+    async def commit(local, original=assent._local.Local.commit):
+        seen.append(service.server.balance(caller.account))
+        await original(local)
+
+    seen = []
+    monkeypatch.setattr(assent._transaction, "FINISH_MS", 30_000)  # a busy machine must not end the wait
+    monkeypatch.setattr(assent._local.Local, "commit", commit)
+    for _ in range(10):
+        with caller.debit():
+            assert caller.credit(1).status_code == 200
+            servers.execute(caller.connection, f"update account set balance = 100 where id = '{caller.account}'")
+    assert seen == list(range(101, 111))
+
+
 @for_services("fastapi-psycopg", "fastapi-pymysql", "django-wsgi")
 def test_a_handler_cannot_leave_its_branch_through_the_driver(caller, service):
     def work(alias):

@@ -348,6 +348,23 @@ def test_an_audit_row_does_not_hide_an_update_of_no_row(sqlite, caplog, found, u
         run(trial.finish("cancel"))
 
 
+@pytest.mark.parametrize("sql, report", [("select 1 from account", "logged"), ("insert into audit values (1)", "")])
+def test_a_compensation_that_undoes_what_its_step_has_only_found_is_logged(sqlite, caplog, sql, report):
+    def find(session) -> int:
+        session.execute(sqlalchemy.text(sql))
+        return 1
+
+    def undo(session, result: int):
+        session.execute(sqlalchemy.text(f"update account set balance = {result}"))
+
+    sqlite.run("create table audit (n)")
+    sqlite.run("insert into account values ('a', 0)")
+    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
+    with stacks.expect_report(report, "found its work done", caplog):
+        run((trial := Trial()).run(assent.Steps(engine).saga_step(compensate=undo)(find)))
+        run(trial.finish("cancel"))
+
+
 def test_a_reassigned_parameter_and_an_idle_confirm_are_logged(sqlite, caplog):
     def change(session, amount: int):
         session.execute(sqlalchemy.text(f"update account set balance = balance + {amount}"))

@@ -6,6 +6,7 @@ import asyncio
 import concurrent.futures
 import contextlib
 import contextvars
+import decimal
 import os
 import secrets
 import threading
@@ -367,19 +368,19 @@ def test_a_failed_compensation_is_visible_and_retried(shop, client, monkeypatch)
 
 
 @for_kinds(["wsgi-psycopg-postgresql"])
-def test_a_callback_has_the_time_zone_of_its_step(shop, client):
+def test_a_callback_has_the_time_zone_and_rounding_of_its_step(shop, client):
     async def call_in_zones():
         for zone in "Asia/Tokyo", timezone.get_fixed_timezone(90):
-            with timezone.override(zone):
+            with timezone.override(zone), decimal.localcontext(rounding=decimal.ROUND_HALF_UP):
                 await shop.call(shop.saga, 10)
 
     seen = []
-    shop.inside["undo"] = lambda _: seen.append(str(timezone.get_current_timezone()))
+    shop.inside["undo"] = lambda _: seen.append(f"{timezone.get_current_timezone()} {decimal.Decimal('2.5'):.0f}")
     with pytest.raises(KeyError), client.transaction() as tx:
         shop.send(call_in_zones)
         raise KeyError
     shop.check(tx, "ROLLED_BACK", 100)
-    assert sorted(seen) == ["Asia/Tokyo", "UTC+01:30"]
+    assert sorted(seen) == ["Asia/Tokyo 3", "UTC+01:30 3"]
 
 
 @for_kinds(["fastapi-sqlite3-sqlite", "wsgi-psycopg-postgresql"])

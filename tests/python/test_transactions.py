@@ -129,6 +129,29 @@ def test_a_lock_after_the_snapshot_is_logged(client, bank, caplog, side):
             tx.lock(f"{bank.account}{len(suffix)}")
 
 
+@MODES
+@pytest.mark.parametrize("statements, last, message", [
+    ("a lock; b read; b write; a write", 0, ""), ("b lock; a read; a write; b write", 1, ""),
+    ("a write; b read; b write", 0, ""), ("a lock; a write; b write", 0, ""), ("a read; b read; a write; b write", 1, ""),
+    ("a lock; b lock; a read; b read; a write; b write", 1, "reads and writes each of mariadb and postgresql"),
+    ("b share; a write", 1, "ends at the prepare"), ("b read; a lock; b read; b write", 0, "older than the lock")])
+def test_a_lock_outlasts_the_work_that_it_protects(client, bank, caplog, monkeypatch, mode, statements, last, message):
+    async def commit(local, original=assent._local.Local.commit):
+        committed.append(local.handle)
+        await original(local)
+
+    read, committed = f"select balance from account where id = '{bank.account}'", []
+    sql = {"read": read, "lock": f"{read} for update", "share": f"{read} lock in share mode", "write": bank.sql(1)}
+    monkeypatch.setattr(assent._local.Local, "commit", commit)
+    with stacks.expect_report("logged" if message else "", message or "SELECT FOR UPDATE", caplog):
+        with client.transaction(mode, strict="all", wait=90) as tx:
+            for server, connection in zip(bank.servers, bank.connections):
+                tx.join(server.name, connection)
+            for statement in statements.split("; "):
+                execute(bank.connections["ab".index(statement[0])], sql[statement[2:]])
+    assert committed[1] is bank.connections[last]
+
+
 def test_a_branch_cannot_commit_alone(client, bank):
     with client.transaction(wait=90) as tx:
         bank.transfer(tx)

@@ -155,6 +155,7 @@ class GuardedBlock:
     keeps_empty_work = False  # a cancel whose try has not committed may write
     register: Callable[[], Awaitable[Call]] | None = None  # replaces the call, once the transaction has begun
     expects_change = True  # the compensation cannot tell whether there was one
+    stored_token = 0
     is_committed = False
     is_delivered = False  # its call comes from outside, and is repeated after an exception
 
@@ -200,7 +201,7 @@ class GuardedBlock:
             self._call = self._call if self.register is None else await self.register()
             self._rows = Rows(local.database, self._table, self._call)
             verdict, earlier_writes = await self._rows.enter(), None
-            reported = verdict
+            reported, self.stored_token = verdict, self._rows.stored_token
             if verdict == "EMPTY" and self.keeps_empty_work:
                 verdict = "RUN"
             scope = Block(get_transaction(), is_strict=is_strict, is_joined=is_joined)

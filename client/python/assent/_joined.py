@@ -187,7 +187,7 @@ class JoinedRequest:
             self._check_repetition()
             raise self._refuse("cannot vote for the commit", error, 500) from error
         self.headers[VOTE_HEADER] = f"{self.tx.xid}=commit"
-        self.headers |= self.tx._tables.format_header()
+        self.headers |= self.tx._tables.format_header(is_response=True)
         if any(effect.kind == "step" for effect in self.tx._scope.effects[-1]):
             self.headers[STEP_HEADER] = "true"
         if write := self.tx._scope.outside_write:

@@ -111,6 +111,8 @@ class ServiceCall:
             if write := headers.get(OUTSIDE_HEADER):
                 self._tx._scope.tolerate_write(f"in {self._name}, {write}")
             self._tx._tables.add_unseen(headers.get(TABLES_HEADER), self._message.name_service())
+            if TABLES_HEADER in headers:
+                self._tx._commit_order.record_request()
             if STEP_HEADER in headers:
                 await record_call(self._scope, "step", f"a step of {self._name}")
             elif self._message.may_write():

@@ -64,6 +64,7 @@ class Rows:
         self._state = self._initial  # as `enter()` left it
         self._has_scope = bool(call.incarnation or call.token)
         self._key = make_scoped_key(call) if self._has_scope else call.xid
+        self.stored_token = 0  # that `enter()` has found
         self._is_shared = False  # the state is in the plain row, the token in the scoped row
 
     async def mark_unfinished(self) -> None:
@@ -87,7 +88,7 @@ class Rows:
         if row is not None and row.state == RETRIABLE:
             return await self._enter_refused(row)
         if row is not None:
-            self._state = row.state
+            self._state, self.stored_token = row
         if row is not None and row.state not in VERDICTS:
             raise Error("CORRUPT", f"the guard row of {self._call.xid} has the unknown state {row.state}")
         if self._call.op == "query":

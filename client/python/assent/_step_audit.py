@@ -2,29 +2,47 @@
 
 import collections
 import contextlib
+import functools
 import inspect
+import operator
 import sys
+import zlib
 from collections.abc import Iterator, Mapping
 from types import FrameType
 from typing import Any
 
+from ._call import Call
 from ._declaration import Declaration
 from ._local import Local
 from ._scope import current, warn_once, warn_or_refuse
 
-STEPS_MAX = 10_000
+RECORDED_CALLS = 1000  # of each step with each set of tables, because a record costs a round trip
 TRACED_CALLS = 20
+TABLE_BITS = 61
+IS_RECORDED = 1 << TABLE_BITS
 
-# By branch, the tables that the latest steps of this process have written.
-written: collections.OrderedDict[str, frozenset[str]] = collections.OrderedDict()
+recorded: collections.Counter[tuple[Declaration, int]] = collections.Counter()
 traced: collections.Counter[Declaration] = collections.Counter()
 
 
-def record_tables(branch: str, local: Local) -> None:
-    if local.written_tables and not local.has_hidden_write:
-        written[branch] = frozenset(local.written_tables)
-        if len(written) > STEPS_MAX:
-            written.popitem(last=False)
+def hash_table(table: str) -> int:
+    return 1 << zlib.crc32(table.encode(errors="replace")) % TABLE_BITS
+
+
+async def record_tables(declaration: Declaration, call: Call, local: Local, guard_table: str) -> None:
+    """A step leaves the tables that it has written in the token of its guard row, for a compensation in any process.
+
+    Its result may tell the compensation of any of them, so such a step only records that there are none.
+    """
+    tables = local.written_tables or {}
+    is_telling = (not tables and local.has_statements) if declaration.keeps_result else bool(tables)
+    if not is_telling or local.has_hidden_write or declaration.always_compensates:
+        return
+    token = functools.reduce(operator.or_, map(hash_table, tables), IS_RECORDED)
+    if recorded[declaration, token] < RECORDED_CALLS:
+        recorded[declaration, token] += 1
+        sql = f"update {guard_table} set token = ? where xid = ? and branch = ?"
+        await local.database.execute(sql, token, call.xid, call.branch)
 
 
 def check_missed_rows(declaration: Declaration, op: str, local: Local) -> None:
@@ -36,16 +54,14 @@ def check_missed_rows(declaration: Declaration, op: str, local: Local) -> None:
         )
 
 
-def compare_tables(declaration: Declaration, branch: str, local: Local) -> None:
+def compare_tables(declaration: Declaration, token: int, local: Local) -> None:
     """After a compensation.  It may well insert into a table of its own."""
-    if (tables := written.pop(branch, None)) is None or declaration.keeps_result or declaration.always_compensates:
-        return
-    updated = {table for table, is_updated in (local.written_tables or {}).items() if is_updated}
-    for table in sorted(updated - tables):
-        warn_once(
-            f"the compensation of {declaration.name} updates {table}, which the step did not write: if the step has "
-            "declined or delegated its work, raise an exception there; otherwise give the callback `result`"
-        )
+    for table, is_updated in sorted((local.written_tables or {}).items()) if token & IS_RECORDED else ():
+        if is_updated and not token & hash_table(table):
+            warn_once(
+                f"the compensation of {declaration.name} updates {table}, which the step did not write: if the step "
+                "has declined, found its work done or delegated it, raise an exception or say so in its `result`"
+            )
 
 
 @contextlib.contextmanager

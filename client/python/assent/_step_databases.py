@@ -2,6 +2,7 @@
 
 import contextlib
 import datetime
+import decimal
 import os
 from collections.abc import AsyncIterator, Mapping
 from typing import Any
@@ -15,6 +16,7 @@ from ._scope import background
 
 MISSING_TABLE = ("42P01", 1146)
 LOCAL_TIME = "localTime"
+DECIMAL = "decimalContext"
 
 
 class DjangoAlias:
@@ -42,6 +44,17 @@ def restore_timezone(database: object, payload: Mapping[str, Any]) -> contextlib
     override: contextlib.AbstractContextManager[object]
     override = timezone.override(_values.load(payload[LOCAL_TIME], datetime.datetime).tzinfo)
     return override
+
+
+def store_rounding() -> dict[str, dict[str, Any]]:
+    """The member of a step's payload with the thread's own way to round, on which its amounts may depend."""
+    own, default = decimal.getcontext(), decimal.DefaultContext
+    is_default = (own.prec, own.rounding) == (default.prec, default.rounding)
+    return {} if is_default else {DECIMAL: {"prec": own.prec, "rounding": own.rounding}}
+
+
+def restore_rounding(payload: Mapping[str, Any]) -> contextlib.AbstractContextManager[object]:
+    return decimal.localcontext(**payload[DECIMAL]) if DECIMAL in payload else contextlib.nullcontext()
 
 
 def list_class_names(value: object) -> set[str]:

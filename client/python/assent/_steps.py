@@ -47,7 +47,9 @@ from ._step_databases import (
     is_missing_table,
     name_database,
     open_handle,
+    restore_rounding,
     restore_timezone,
+    store_rounding,
     store_timezone,
 )
 from ._transaction import BaseTransaction
@@ -106,6 +108,7 @@ class Work:
     verdict: str
     handles: tuple[object, ...]  # the arguments that precede the step's own
     result: object = None
+    token: int = 0  # of its guard row
     function: Function | None = None  # once it has returned
 
 
@@ -121,6 +124,7 @@ class Execution:
             "arguments": declaration.store_arguments(arguments),
             "context": steps._store_context(declaration),
             **store_timezone(declaration.database),
+            **store_rounding(),
         }
         self._arguments = arguments
         self.kept: dict[str, Any] | None = None  # the result, in an object, because null would mean none
@@ -357,7 +361,7 @@ class Steps:
             block.register = register and functools.partial(register, work.local)
             try:
                 async with block.run(None, True, None) as work.verdict:
-                    may_create = False
+                    may_create, work.token = False, block.stored_token
                     yield work
                 return
             except Exception as error:
@@ -403,6 +407,7 @@ class Steps:
         async def keep_result() -> None:
             if change := execution.explain_change():  # by the flush, whose generated values a callback may not need
                 warn_once(change)
+            await record_tables(declaration, step_scope.step or UNREGISTERED, work.local, self._table)
             if declaration.keeps_result:
                 execution.kept = {"value": declaration.store_result(work.result)}
             await tx._finish_step(execution)
@@ -430,7 +435,6 @@ class Steps:
                 raise Error("TXN_DECIDED", f"the step {declaration.name} was cancelled before it could run")
             if declaration.expects_change():
                 check_missed_rows(declaration, "function", work.local)
-            record_tables((step_scope.step or UNREGISTERED).branch, work.local)
         except BaseException as error:
             failure = f"the step {declaration.name} has failed with {describe_failure(error)}"
             if tx._get_remaining_ms() == 1 and isinstance(error, Exception):
@@ -492,7 +496,7 @@ class Steps:
         zone = restore_timezone(declaration.database, payload)
         scope = StepScope(None, call)
         scope.refuses_all = self._refuses_all
-        with self._restore_context(context), zone, enter_scope(scope):
+        with self._restore_context(context), zone, restore_rounding(payload), enter_scope(scope):
             async with (
                 open_handle(declaration.database, payload) as handle,
                 self._guard(declaration, handle, call, deadline) as work,
@@ -513,7 +517,7 @@ class Steps:
         if work.verdict == "RUN":
             check_missed_rows(declaration, call.op, work.local)
         if work.verdict == "RUN" and call.op == "cancel":
-            compare_tables(declaration, call.branch, work.local)
+            compare_tables(declaration, work.token, work.local)
         if work.verdict in REFUSALS:
             raise Refused(f"{work.verdict}: {REFUSALS[work.verdict]}")
 

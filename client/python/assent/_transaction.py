@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self, TypeVar
 from . import _json
 from ._blocking import is_blocking, is_in_event_loop, make_blocking, run, shield, sleep
 from ._call import Call, format_headers
+from ._commit_order import CommitOrder
 from ._database import NO_COMMIT
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown
 from ._foreign import read_error_code
@@ -186,6 +187,8 @@ class BaseTransaction:
         self._scope = Block(self, is_strict=role.is_strict, is_joined=role.is_joined, watches=self._mode != "TCC")
         self._tables: Tables = Tables(self._scope) if role.outer is None else role.outer._tables
         self._scope.tables = self._tables
+        self._commit_order = CommitOrder()  # its branches are the members
+        self._committers: list[Member] = []  # the members in that order
         self._has_children = False
         self._unvoted: dict[object, str] = {}  # the children that the commit needs, each with the error of its absence
         self._escape = ""  # why a rollback may not undo everything
@@ -381,7 +384,8 @@ class BaseTransaction:
             else:
                 await self._check_tables(resource, local, is_nested)
         check_losses(self._scope)
-        for branch, _, local in self._members:
+        self._committers = [self._members[index] for index in self._commit_order.arrange(is_nested)]
+        for branch, _, local in self._committers if self._mode == "AT" else self._members:
             if self._mode == "AT":
                 await local.check_at()  # again, if another task has used the connection meanwhile
                 await local.commit()
@@ -432,8 +436,11 @@ class BaseTransaction:
 
     async def _commit_branches(self) -> bool:
         """Return whether all have committed.  The leader commits the others."""
+        if self._has_nested and self._commit_order.must_await_requests():
+            state = await await_descendants(self._transport, self.state, time.monotonic() + FINISH_MS / 1000)
+            self.state, self._has_nested = state, state is self.state
         committed = True
-        for branch, _, local in self._members:
+        for branch, _, local in self._committers:
             try:
                 await local.commit()
             except Exception as error:
@@ -632,6 +639,7 @@ class AsyncTransaction(BaseTransaction):
             await local.release()
             raise
         self._members.append(Member(registered["branch"], resource, local))
+        locks = self._commit_order.add_branch(resource, not local.database.HAS_SETTINGS, local.has_snapshot())
         await check_kind(self._transport, resource, local.database)
         with outside():  # the framework's record of a branch ends with a rollback, which undoes nothing
             await local.begin(is_fenced=True, prepared_id=registered["preparedId"] if is_xa else "")
@@ -640,7 +648,7 @@ class AsyncTransaction(BaseTransaction):
             local.parent = self._make_call(registered["branch"], "try")
         await local.database.mark()
         local.markers = Markers(local.database, local.owner, resource, self._guard_table, self._scope)
-        self._tables.watch(local, resource)
+        self._tables.watch(local, resource).locks = locks
         local.is_working = True
         self._incomplete -= 1
 

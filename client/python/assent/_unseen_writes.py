@@ -13,6 +13,7 @@ import zlib
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Literal, get_args
 
+from ._commit_order import Locks
 from ._database import Database
 from ._savepoints import find_scope
 from ._scope import Block, current, warn_or_refuse
@@ -154,6 +155,7 @@ class Tables:
         self.policy: Policy = "warn" if enclosing is None else enclosing.policy
         self._block = block
         self._unseen: set[str] = set() if enclosing is None else enclosing._list_hashes()
+        self._voted: set[str] = set()  # those of the unseen writes that its own requests have made
         self._services: set[str] = set() if enclosing is None else enclosing._services  # those that have written
         self._written: set[tuple[str, str]] = set()
         self._usages: list[TableUsage] = []
@@ -164,9 +166,12 @@ class Tables:
         hashes = set(re.findall(r"[0-9a-f]{8}|\*", header or ""))
         self._services.update(service if hashes - self._list_hashes() else ())
         self._unseen |= hashes
+        self._voted.update(hashes if service else ())
 
-    def _list_hashes(self) -> set[str]:
-        return self._unseen | {hash_table(name, one) for name, table in self._written.copy() for one in (table, SOME)}
+    def _list_hashes(self, is_response: bool = False) -> set[str]:
+        """A response leaves out the caller's writes, or the caller would take them for those of another branch."""
+        own = {hash_table(name, one) for name, table in self._written.copy() for one in (table, SOME)}
+        return own | (self._voted if is_response else self._unseen)
 
     def check_outside(self, name: str) -> None:
         """The database or service `name` is used outside the transaction.  A log handler may be doing that."""
@@ -176,8 +181,8 @@ class Tables:
     def has_read(self, table: str) -> bool:
         return any(usage._has_read(table) for usage in self._usages)
 
-    def format_header(self) -> dict[str, str]:
-        hashes = self._list_hashes()
+    def format_header(self, is_response: bool = False) -> dict[str, str]:
+        hashes = self._list_hashes(is_response)
         return {TABLES_HEADER: ",".join(sorted(hashes)) if len(hashes) <= TABLES_MAX else ANY} if hashes else {}
 
     async def inspect(self, local: "Local", resource: str, may_write: bool) -> None:
@@ -199,12 +204,13 @@ class Tables:
         if self._unseen and local.database.KINDS:
             await self.inspect(local, local.name_database(), may_write=False)
 
-    def watch(self, local: "Local", *resource: str) -> None:
+    def watch(self, local: "Local", *resource: str) -> "TableUsage":
         """Follow the statements of a branch at `resource`, or of a step."""
         assert local.markers is not None
         local.usage = usage = TableUsage(self, (*resource, local.name_database()), local.has_snapshot())
         local.markers.observe = usage.observe
         self._usages.append(usage)
+        return usage
 
     def note_commit(self, step: "Tables") -> None:
         """A step within this block has committed."""
@@ -233,6 +239,7 @@ class TableUsage:
         self.on_write: Callable[[], object] = int
         self.writes = 0  # statements that seem to write
         self.on_routine: Callable[[], object] = int
+        self.locks: Locks | None = None  # of a branch
         self._is_contended: dict[str, bool] = {}  # by table: whether another change was prepared at its first read
         self._tables, self._has_snapshot = tables, has_snapshot
         self._reads: collections.deque[str] = collections.deque(maxlen=READS_MAX)  # without a lock
@@ -273,12 +280,14 @@ class TableUsage:
         tables, resource = self._tables, self.names[0]
         is_exact = tables._unseen or tables._indirect or self._stale
         text = (strip_values(sql) if is_exact else sql[:PREFIX_CHARACTERS]).lower().lstrip()
-        if not DATA_STATEMENT.search(text):
+        if not DATA_STATEMENT.search(text) and not text.startswith("lock "):
             return
         named = () if text.startswith("select") and ";" not in text else WRITE.findall(text)
         written = {table for table in named if not table.startswith("assent_")}
         if not written and ("assent_" in text or "pg_catalog." in text):
             return
+        if self.locks is not None:
+            self.locks.observe(text, bool(written) or text.startswith("call "))
         if written:
             self.writes += 1
             self.on_write()

@@ -1,0 +1,99 @@
+"""Databases commit one after another, so each must keep its locks until the work that they protect is visible."""
+
+import re
+from collections.abc import Sequence
+
+from ._scope import warn_once
+
+LOCK = re.compile(r"\bfor\s+(?:no\s+key\s+)?(?:update|share)\b|\block\s+in\s+share\b|_xact_lock\w*\s*\(|^lock\s")
+SHARED_LOCK = re.compile(r"\bfor\s+share\b|\block\s+in\s+share\b")
+REMEDY = "lock each row in its own database, with SELECT FOR UPDATE"
+NO_ORDER = (
+    "a transaction reads and writes each of {} while it holds locks in another.  One of them commits first, so the "
+    f"next holder of its locks misses the other writes: {REMEDY}"
+)
+NESTED = (
+    "a joined request or nested transaction() may rely on its locks at {} for a write in another database or service, "
+    f"but the cluster commits them in any order: {REMEDY}"
+)
+SHARED = f"a shared lock at {{}} ends at the prepare, so its next holder misses the writes elsewhere: {REMEDY}"
+SNAPSHOT = (
+    "a transaction locks a row in another database, and then reads {} from a snapshot that is older than the lock, so "
+    f"it misses the work of the lock's previous holder: take the lock before the first read, or {REMEDY}"
+)
+
+
+class Locks:
+    """What the statements of one branch lock and read."""
+
+    def __init__(self, order: "CommitOrder", resource: str, is_mysql: bool, has_snapshot: bool) -> None:
+        self.resource = resource
+        self.has_locked = self.has_written = self.has_brief_lock = False
+        self.readers: set[Locks] = set()  # the branches that have read without a lock while this one held locks
+        self._order, self._is_mysql, self._has_snapshot = order, is_mysql, has_snapshot
+        self._has_read = self._is_behind_lock = False
+
+    def observe(self, text: str, is_write: bool) -> None:
+        """`text` is a statement of the application, in lower case."""
+        others = [other for other in self._order.branches if other is not self]
+        if LOCK.search(text):
+            self.has_locked = True
+            self.has_brief_lock |= self._is_mysql and SHARED_LOCK.search(text) is not None
+            for other in others:
+                other._is_behind_lock |= other._has_snapshot and other._has_read
+        elif "from" in text and (not is_write or "select" in text):
+            if self._is_behind_lock and not is_write:
+                warn_once(SNAPSHOT.format(self.resource))
+            self._has_read = True
+            self._order.has_write_lock_over_request = False  # it may rely on the locks of its requests in turn
+            for other in others:
+                if other.has_locked or other.has_written:
+                    other.readers.add(self)
+        self.has_written |= is_write
+
+    def is_guarding(self, others: Sequence["Locks"]) -> bool:
+        """Whether the next holder of its locks would read what one of them writes."""
+        return any(other.has_written and other in self.readers for other in others)
+
+
+class CommitOrder:
+    """Of the branches of one transaction, and of its requests to other services."""
+
+    def __init__(self) -> None:
+        self.branches: list[Locks] = []
+        self.has_write_lock_over_request = False
+        self._locks_over_requests: set[Locks] = set()
+        self._has_writing_request = False
+
+    def add_branch(self, resource: str, is_mysql: bool, has_snapshot: bool) -> Locks:
+        self.branches.append(locks := Locks(self, resource, is_mysql, has_snapshot))
+        return locks
+
+    def record_request(self) -> None:
+        """It has voted with writes, which the present locks may protect."""
+        self._has_writing_request = True
+        self._locks_over_requests.update(branch for branch in self.branches if branch.has_locked)
+        self.has_write_lock_over_request |= any(branch.has_written for branch in self.branches)
+
+    def must_await_requests(self) -> bool:
+        return bool(self._locks_over_requests) or self.has_write_lock_over_request
+
+    def arrange(self, is_nested: bool) -> list[int]:
+        """Return the positions of the branches in the order in which they must commit, and warn if none is safe."""
+        for branch in self.branches:
+            writes_elsewhere = any(other.has_written and other is not branch for other in self.branches)
+            if is_nested and (
+                branch in self._locks_over_requests
+                or (branch.has_locked and writes_elsewhere)
+                or branch.is_guarding(self.branches)
+            ):
+                warn_once(NESTED.format(branch.resource))
+            elif branch.has_brief_lock and (writes_elsewhere or self._has_writing_request):
+                warn_once(SHARED.format(branch.resource))
+        waiting, order = sorted(self.branches, key=lambda branch: branch.has_locked), []
+        while waiting:
+            index = next((index for index, branch in enumerate(waiting) if not branch.is_guarding(waiting)), None)
+            if index is None and not is_nested:
+                warn_once(NO_ORDER.format(" and ".join(sorted(branch.resource for branch in waiting))))
+            order.append(self.branches.index(waiting.pop(index or 0)))
+        return order
