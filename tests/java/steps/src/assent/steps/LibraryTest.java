@@ -109,6 +109,16 @@ class LibraryTest {
             Shop.runScript(undoScript);
         }
 
+        @SagaStep(compensate = "undoResult")
+        public int runWithResult(int script, int undoScript) {
+            Shop.runScript(script);
+            return undoScript;
+        }
+
+        public void undoResult(int script, int undoScript, int result) {
+            Shop.runScript(result);
+        }
+
         @SagaStep(compensate = "unsort")
         public void sort(int script, SortedSet<String> names) {
             Shop.runScript(script);
@@ -350,6 +360,16 @@ class LibraryTest {
             s.jdbc().update("update coupon set n = n where n = 0");
             s.jdbc().update("insert into coupon select max(n) + 1 from coupon");
         }));
+    }
+
+    @Test
+    void aCompensationThatUndoesWhatItsStepHasOnlyFoundIsReported() {
+        Code read = () -> s.jdbc().queryForList("select * from account where id = ?", account);
+        Code undo = () -> add(-1);
+        for (List<Code> work : List.of(List.of(read, undo), List.of(write, undo), List.of(read, read))) {
+            assertWarns(s, work.equals(List.of(read, undo)) ? "has only read" : null, () -> Service.awaitEnd(
+                    s.run(false, () -> steps.runWithResult(store(work.get(0)), store(work.get(1))))));
+        }
     }
 
     @Test

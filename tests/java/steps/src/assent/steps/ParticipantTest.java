@@ -73,6 +73,8 @@ class ParticipantTest {
             new Situation("read", "try", "changed no row", 0, 0),
             new Situation("lookup", "action", null, 1, 1),
             new Situation("entity", "action", null, 1, 1),
+            new Situation("entityBefore", "action", null, 1, 1),
+            new Situation("entityBefore", "compensate", null, 0, 0),
             new Situation("beforeCommit", "action", null, 1, 1),
             new Situation("afterCommit", "action", null, 2, 2),
             new Situation("nothing", "action", null, 0, 0),
@@ -125,6 +127,7 @@ class ParticipantTest {
                 case "miss" -> () -> jdbc.update("update account set balance = 0 where id = -1");
                 case "read" -> read;
                 case "entity" -> change;
+                case "entityBefore" -> entities::flush;
                 case "beforeCommit" -> () -> register(read, write, () -> { });
                 case "afterCommit" -> () -> register(write, () -> { }, () -> runMethod(PROPAGATION_REQUIRES_NEW, write));
                 case "failedCallback" -> () -> register(write, () -> { }, () -> Integer.parseInt("lost"));
@@ -132,6 +135,9 @@ class ParticipantTest {
                 default -> write;
             };
             (way.matches("before|servletBefore|unguarded") ? write : way.equals("functionBefore") ? function : read).run();
+            if (way.equals("entityBefore")) {
+                change.run();
+            }
             int status = way.equals("unguarded") ? 200 : Guard.unsigned(jdbc.getDataSource())
                     .handle("POST", "/", request::getHeader, null, (connection, call) -> Shop.run(effect));
             if (way.equals("entityAfter")) {

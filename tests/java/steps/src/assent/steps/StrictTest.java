@@ -174,6 +174,10 @@ class StrictTest {
                     (s, a) -> catchChecked(() -> s.stock.addAndFail(a, 1, Way.JPA))),
             new Situation("a checked exception after a query", null, null, 0,
                     (s, a) -> catchChecked(() -> s.stock.loadAndFail(a))),
+            new Situation("a snapshot before a lock", DoubtfulWork.LOCKS, "older than the lock", 1,
+                    (s, a) -> s.run(true, () -> execute(s, a, "b read; a lock; b read; b write"))),
+            new Situation("a lock before a snapshot", null, null, 1,
+                    (s, a) -> s.run(true, () -> execute(s, a, "a lock; b read; b read; b write"))),
             new Situation("noRollbackFor", null, null, 1, (s, a) -> catchChecked(() -> s.stock.addAndKeep(a))));
 
     private static void writeAndCall(Service service, int account, Code handler) {

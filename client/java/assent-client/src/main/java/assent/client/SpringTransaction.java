@@ -83,9 +83,37 @@ final class SpringTransaction {
             }
             throw e;
         }
+        if (result instanceof Guard.Verdict verdict && verdict != Guard.Verdict.RUN) {
+            TransactionSynchronizationManager.getResourceMap().values().forEach(SpringTransaction::discardChanges);
+        }
         watch.prepareCommit(status::flush);
         commit(manager, status);
         return result;
+    }
+
+    /**
+     * The effect was skipped, but the commit would write what the handler has changed in the entities of open-in-view. Neither
+     * JPA nor Hibernate is a dependency. Clearing an unchanged session would needlessly break the handler's lazy loading.
+     */
+    private static void discardChanges(Object holder) {
+        Object manager = invoke(holder, "getEntityManager");
+        if (manager == null || !Boolean.TRUE.equals(invoke(manager, "isOpen"))) {
+            return;
+        }
+        try {
+            if (Boolean.FALSE.equals(invoke(invoke(manager, "getDelegate"), "isDirty"))) {
+                return;
+            }
+        } catch (RuntimeException e) {
+            LOG.log(Level.DEBUG, "A session has changes that could not be written", e);
+        }
+        invoke(manager, "clear");
+    }
+
+    /** Null if it has no such method. */
+    private static Object invoke(Object target, String name) {
+        Method method = ReflectionUtils.findMethod(target.getClass(), name);
+        return method != null && method.trySetAccessible() ? ReflectionUtils.invokeMethod(method, target) : null;
     }
 
     static void warnUnlessCommitted(String xid) {
@@ -180,8 +208,7 @@ final class SpringTransaction {
 
     /** The managers of JDBC, JPA and Hibernate have this getter, but no common interface. */
     private static boolean manages(PlatformTransactionManager manager, DataSource source) {
-        Method getter = ReflectionUtils.findMethod(manager.getClass(), "getDataSource");
-        return getter != null && getter.trySetAccessible() && ReflectionUtils.invokeMethod(getter, manager) == source;
+        return invoke(manager, "getDataSource") == source;
     }
 
     /** The guard's callers expect the failures of a connection and of a commit as an {@link SQLException}. */

@@ -38,8 +38,9 @@ public final class StepTransactions {
      * @param modified the tables in which it has updated or deleted rows
      * @param missedRows whether an update or deletion has matched no row
      * @param missedUpdates the tables in which an update has matched no row, and no insert has followed
+     * @param hasOnlyRead whether it has run queries, but neither a write nor an evident call of a function
      */
-    public record Changes(long written, long modified, boolean missedRows, long missedUpdates) {
+    public record Changes(long written, long modified, boolean missedRows, long missedUpdates, boolean hasOnlyRead) {
         public static final long ALL = (1L << 61) - 1;
     }
 

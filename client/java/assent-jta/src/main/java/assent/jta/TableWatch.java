@@ -67,7 +67,7 @@ final class TableWatch {
     /** PostgreSQL: the same for the statements that search no rows themselves, and the tables that those name. */
     private final Set<String> missedByTriggers = new HashSet<>();
     private final Set<String> targets = new HashSet<>();
-    private StepTransactions.Changes changes = new StepTransactions.Changes(0, 0, false, 0);
+    private StepTransactions.Changes changes = new StepTransactions.Changes(0, 0, false, 0, false);
     private long statements;
     /** PostgreSQL's response since the last statement, or null. */
     private Map<String, Boolean> locks;
@@ -85,9 +85,13 @@ final class TableWatch {
     private boolean hasCountedRows;
     private boolean hasMissedRows;
     private boolean hasCalledAt;
+    private boolean hasCalledFunction;
     private boolean hasLocked;
     private boolean hasBriefLock;
     private boolean hasSharedLock;
+    /** Another branch has taken a lock since this one's first query without a lock. */
+    private boolean isBehindLock;
+    private boolean hasPlainQuery;
     /** The other branches that have read without a lock of their own while this one held locks, also those of its writes. */
     private final Set<TableWatch> readUnderLocks = new HashSet<>();
 
@@ -135,7 +139,10 @@ final class TableWatch {
         boolean takesLock = isQuery && sql != null && LOCKS.matcher(sql).find();
         transaction.countStatement(isQuery && !changes && !takesLock && transaction.completion.isNested() && sql != null
                 && !MAY_CALL.matcher(sql).find());
+        hasCalledFunction = hasCalledFunction || transaction.completion.step() != null && sql != null
+                && MAY_CALL.matcher(sql).find();
         hasLocked |= takesLock;
+        checkSnapshot(takesLock, isQuery && !changes);
         if (hasLocked && sql != null) {
             Matcher brief = (session.isPostgresql() ? POSTGRESQL_BRIEF_LOCKS : MYSQL_BRIEF_LOCKS).matcher(sql);
             if (brief.find()) {
@@ -177,6 +184,21 @@ final class TableWatch {
         }
     }
 
+    private void checkSnapshot(boolean takesLock, boolean isQuery) throws SQLException {
+        if (takesLock) {
+            transaction.listTableWatches().forEach(other -> other.isBehindLock |= other != this && other.hasPlainQuery);
+        } else if (isQuery) {
+            boolean isStale = isBehindLock && keepsSnapshot();
+            hasPlainQuery = true;
+            isBehindLock = false;
+            if (isStale) {
+                jta.reportListedDoubt(DoubtfulWork.LOCKS, "a transaction locks a row in another database, and then reads "
+                        + resource.name() + " from a snapshot that is older than the lock, so it misses the work of the lock's "
+                        + "previous holder. Take the lock before the first read, or read with SELECT FOR UPDATE");
+            }
+        }
+    }
+
     /** A write reads too, unless it is a simple one, which waits for the locks of its rows. */
     private static boolean readsRows(String sql, boolean isQuery) {
         return isQuery || Jdbc.startsWithWrite(sql) && !isPlainInsert(sql) && !SIMPLE_CHANGE.matcher(sql).matches();
@@ -192,13 +214,15 @@ final class TableWatch {
                 changes.modified() | (named && target.group(1) == null ? bit : 0),
                 changes.missedRows() || missed,
                 named && target.group(1) != null ? changes.missedUpdates() & ~table // the second half of an upsert
-                        : changes.missedUpdates() | (missed && !target.group().matches("(?is).*\\bdelete\\s.*") ? table : 0));
+                        : changes.missedUpdates() | (missed && !target.group().matches("(?is).*\\bdelete\\s.*") ? table : 0),
+                false);
     }
 
     /** Of a step or callback. Its queries may have written anything, unless a statement has evidently changed rows. */
     StepTransactions.Changes getChanges() {
         return hasQueried && changes.written() == 0 && !changes.missedRows() || session.isExposed()
-                ? new StepTransactions.Changes(StepTransactions.Changes.ALL, 0, false, 0) : changes;
+                ? new StepTransactions.Changes(StepTransactions.Changes.ALL, 0, false, 0,
+                        !hasCalledFunction && !session.isExposed()) : changes;
     }
 
     boolean hasChangedRows() {

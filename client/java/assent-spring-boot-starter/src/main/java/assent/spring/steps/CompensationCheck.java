@@ -18,15 +18,18 @@ import org.springframework.jdbc.core.JdbcTemplate;
 final class CompensationCheck {
     private static final int CALLS_MAX = 1000;
     private static final long IS_KNOWN = Changes.ALL + 1;
+    /** The token of a step whose compensation takes the result, which may tell it of any table, if the step has only read. */
+    private static final long HAS_ONLY_READ = 2;
 
     private final Map<List<Object>, Integer> calls = new ConcurrentHashMap<>();
 
     /** Call it after the step's last statement. */
     void recordStep(BoundStep step, String xid, String branch, Changes changes) {
-        if (changes.written() != Changes.ALL && calls.merge(List.of(step.method.name, changes.written()), 1,
+        long token = step.method.cancel.takesResult() ? changes.hasOnlyRead() ? HAS_ONLY_READ : 0
+                : changes.written() != Changes.ALL ? IS_KNOWN | changes.written() : 0;
+        if (token != 0 && calls.merge(List.of(step.method.name, token), 1,
                 (count, one) -> Math.min(count, CALLS_MAX) + one) <= CALLS_MAX) {
-            run(step, jdbc -> jdbc.update("update assent_branch set token = ? where xid = ? and branch = ?",
-                    IS_KNOWN | changes.written(), xid, branch));
+            run(step, jdbc -> jdbc.update("update assent_branch set token = ? where xid = ? and branch = ?", token, xid, branch));
         }
     }
 
@@ -47,6 +50,9 @@ final class CompensationCheck {
             if (token == IS_KNOWN || token > IS_KNOWN && (changes.modified() & ~token) != 0) {
                 doubt.warn("its compensation changes a table that the step has not written. If the step has declined, it must "
                         + "throw. The steps and listed services that it calls are undone without its compensation");
+            } else if (token == HAS_ONLY_READ && changes.modified() != 0) {
+                doubt.warnUnlessRefused(DoubtfulWork.EMPTY_ACTIONS, "it has only read, but its compensation changes rows. If the "
+                        + "step has declined or found its work done, throw, or say so in its result");
             } else if (changes.missedUpdates() != 0) {
                 doubt.warnUnlessRefused(DoubtfulWork.EMPTY_ACTIONS,
                         "an UPDATE of its " + call.op() + " has matched no row, but that counts as done. Throw or "

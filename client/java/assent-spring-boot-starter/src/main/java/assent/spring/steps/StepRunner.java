@@ -93,7 +93,7 @@ final class StepRunner {
                 Object value = runMethod(method, attempt.branch(), call);
                 if (!jta.getRollbackOnly()) {
                     json.requireUnchanged(method, call.getArguments(), arguments);
-                    if (doubt.expectsChange()) {
+                    if (doubt.expectsChange() || method.cancel.takesResult() && !method.alwaysCompensates) {
                         transactions.inspectChanges(changes -> compensations.recordStep(step, owner, attempt.branch(), changes));
                     }
                     if (TransactionSynchronizationManager.getSynchronizations().stream().anyMatch(hooks::dependsOnOutcome)) {
