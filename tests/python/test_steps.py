@@ -727,6 +727,39 @@ def test_a_step_that_leaves_no_write(shop, client, caplog):
         shop.check(tx, "COMMITTED", 101 + amount)
 
 
+@for_kinds([kind for kind in KINDS if "sqlite" not in kind and "driver" not in kind])
+@pytest.mark.parametrize("rival", ["none", "other", "own"])
+def test_a_callback_loses_no_update_and_a_step_reports_one(shop, client, caplog, rival):
+    """`rival` adds 5 after the first load of each function."""
+    async def execute(handle, sql):
+        await resolve(connections["steps"].cursor().execute(sql) if shop.is_django else handle.execute(sqlalchemy.text(sql)))
+
+    async def change(handle, amount):
+        if shop.server.name == "mariadb":  # or the server itself refuses the update
+            await execute(handle, "set session innodb_snapshot_isolation = off")
+        row = DjangoAccount.objects.using("steps").get(id=shop.account) if shop.is_django else await resolve(
+            handle.get(Account, shop.account))
+        sql = f"update account set balance = balance + 5 where id = '{shop.account}'"
+        if rival == "other" and amount not in runs:
+            shop.server.run(sql)
+        elif rival == "own" and amount < 0:  # a stale object overwrites it in every attempt
+            await execute(handle, sql)
+        runs.append(amount)
+        row.balance += amount
+        if shop.is_django:
+            row.save()
+
+    runs = []
+    for name, amount in ("saga", 10), ("undo", -10):
+        shop.inside[name] = lambda handle, amount=amount: (resolve if shop.is_async else finish)(change(handle, amount))
+    with stacks.expect_report("logged" * (rival == "other"), "a step overwrites a row of account", caplog):
+        with pytest.raises(KeyError), client.transaction() as tx:
+            shop.send((shop.saga, 0))
+            raise KeyError
+        shop.check(tx, "ROLLED_BACK", 105 if rival == "other" else 100)
+    assert runs == [10, -10] + [-10] * (rival != "none")
+
+
 @for_kinds(["wsgi-psycopg-postgresql"])
 def test_a_step_that_matches_no_row_within_a_savepoint(shop, client, caplog, resources):
     for account, report in (f"{shop.account}-missing", "logged"), (shop.account, ""):

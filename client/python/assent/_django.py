@@ -15,7 +15,8 @@ from ._django_hooks import Usage, blocks, commit_held_blocks, create_server, ide
 from ._errors import Error, wrap_hook_errors
 from ._foreign import query
 from ._local import Local
-from ._scope import current, log, outside, warn_once
+from ._overwrites import Overwrites
+from ._scope import current, install_hooks, log, outside, warn_once
 
 HELD = "_assent_held"
 OWN_PACKAGES = "", "django", __package__
@@ -67,6 +68,10 @@ class DjangoLocal(Local):
                 if query(suspended, "show search_path") != query(wrapper.connection, "show search_path"):
                     warn_once(OTHER_PATH)
         return await super().read_schemas()
+
+    def watch_overwrites(self, overwrites: Overwrites) -> None:
+        install_hooks("._django_overwrites")
+        self.overwrites = overwrites
 
     def has_snapshot(self) -> bool:
         return self.handle.vendor == "mysql" and self.handle.isolation_level in (None, "repeatable read")

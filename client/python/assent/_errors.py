@@ -1,6 +1,7 @@
 """The library's exceptions.  Errors of database drivers pass through unchanged."""
 
 import contextlib
+import logging
 from collections.abc import Iterator
 
 
@@ -56,3 +57,7 @@ def wrap_hook_errors() -> Iterator[None]:
         yield
     except (Error, Refused) as error:
         raise RuntimeError(f"the transaction has committed, but one of its hooks failed: {error}") from error
+    except Exception as error:
+        error.add_note(note := "the transaction has committed, although one of its hooks has failed")
+        logging.getLogger("assent").warning("%s with %s: do not repeat its work", note, type(error).__name__)
+        raise

@@ -19,6 +19,7 @@ from ._errors import Error
 from ._handler import current_handler
 from ._late_tasks import watch_connection
 from ._local_settings import LocalSettings
+from ._overwrites import Overwrites
 from ._savepoints import Effect, Markers, find_scope, follow_savepoints, parse_savepoints
 from ._scope import current, get_handler_scope, is_incidental
 from ._sql_text import calls_routine, has_writing_clause
@@ -32,6 +33,10 @@ enlisted: dict[int, "Local"] = {}
 
 def find_markers(driver: object) -> Markers | None:
     return None if (local := enlisted.get(id(driver))) is None else local.markers
+
+
+def find_overwrites(driver: object) -> Overwrites | None:
+    return None if (local := enlisted.get(id(driver))) is None else local.overwrites
 
 
 def check_other_connection(driver: object, kind: str, name: object, sql: object, has_written: bool | None) -> None:
@@ -52,6 +57,8 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
     commands = parse_savepoints(sql)
     if (local := enlisted.get(id(driver))) is not None:
         local.has_statements = True
+        if local.overwrites is not None:
+            local.overwrites.note_statement(sql)
         local.has_called_routine |= calls_routine(sql)
         local.has_hidden_write |= local.has_called_routine or has_writing_clause(sql)
         local.has_written |= is_write or local.has_called_routine
@@ -105,9 +112,16 @@ class Local:
         self.is_autocommit = False  # the sessions of such a handler need no commit(), so they get no savepoint
         self.written_tables: dict[str, bool] | None = None  # of a step or callback, with whether it has updated them
         self.missed_tables: set[str] = set()  # those in which one of its updates has matched no row
+        self.overwrites: Overwrites | None = None  # of a step or callback
         self._earlier_changes: int | None = None
         self.parent: Call | None = None  # a global transaction that may undo this one after its commit
         self.before_commit: dict[object, Callable[[], Awaitable[None]]] = {}  # they follow all other statements
+
+    def watch_overwrites(self, overwrites: Overwrites) -> None:
+        """Only an ORM knows what an update replaces."""
+
+    async def call_framework(self, function: Callable[[], object]) -> None:
+        function()
 
     async def check_idle(self) -> None:
         if await self.database.has_transaction():

@@ -17,6 +17,7 @@ from ._database import ENDED, NO_COMMIT, Asyncpg, list_classes, wrap_connection
 from ._errors import Error, wrap_hook_errors
 from ._handler import current_handler
 from ._local import HAS_TRANSACTION, Local
+from ._overwrites import Overwrites
 from ._scope import check_abandoned, warn_once
 from ._sqlalchemy_hooks import create_server, identify_database
 from ._sqlalchemy_internals import (
@@ -106,6 +107,12 @@ class ConnectionLocal(Local):
         names = self._connection.get_execution_options().get("schema_translate_map") or {}
         translated = {"translatedSchemas": " ".join(sorted(map(str, names.values())))} if names else {}
         return await super().read_schemas() | translated
+
+    def watch_overwrites(self, overwrites: Overwrites) -> None:
+        self.overwrites = overwrites
+
+    async def call_framework(self, function: Callable[[], object]) -> None:
+        await self._call(function)
 
     def has_snapshot(self) -> bool:
         level = self._connection.get_execution_options().get("isolation_level")

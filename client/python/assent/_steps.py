@@ -24,6 +24,7 @@ from ._declaration import MARK, RESULT, Declaration, Function, check_name
 from ._errors import Error, Refused
 from ._guard import REFUSALS, GuardedBlock, run_transaction
 from ._local import Local, is_connector, open_local
+from ._overwrites import Overwrites, Reader, RowKey, StaleRows
 from ._propagation import Key, read_keys
 from ._rows import Rows, create_identity, lock_confirms, read_identity
 from ._savepoints import NoWrite, check_losses, record_call
@@ -64,6 +65,7 @@ OTHER_SCHEMA = (
     "a callback of the step {} begins in another schema than the step did, and may change another tenant's rows: list "
     "the variable that chooses the schema as context"
 )
+STALE_ATTEMPTS = 3
 BODY_BYTES_MAX = 8 << 20
 UNREGISTERED = Call(xid="", branch="", op="try")
 
@@ -349,6 +351,7 @@ class Steps:
         deadline: float | None = None,
         register: Callable[[Local], Awaitable[Call]] | None = None,
         before_commit: Callable[[], Awaitable[object]] | None = None,
+        overwrites: Overwrites | None = None,
     ) -> AsyncIterator[Work]:
         """The table of guard rows and the database's identity are created when they are first missed."""
         for may_create in True, False:
@@ -356,6 +359,7 @@ class Steps:
             block = GuardedBlock(work.local, self._table, make_plain(call), before_commit=before_commit)
             block.report_no_write = functools.partial(report_no_write, declaration, work)
             work.local.written_tables = {}
+            work.local.watch_overwrites(overwrites or Overwrites(is_callback=False))
             block.expects_change = declaration.expects_change()
             block.keeps_empty_work = declaration.always_compensates
             block.register = register and functools.partial(register, work.local)
@@ -484,6 +488,18 @@ class Steps:
         record_commit()
 
     async def _run_callback(self, declaration: Declaration, call: Call, deadline: float | None = None) -> None:
+        locked: dict[RowKey, Reader] = {}
+        for _ in range(STALE_ATTEMPTS - 1):
+            try:
+                return await self._attempt_callback(declaration, call, deadline, locked)
+            except StaleRows as stale:
+                locked |= stale.readers
+        await self._attempt_callback(declaration, call, deadline, locked)
+
+    async def _attempt_callback(
+        self, declaration: Declaration, call: Call, deadline: float | None, locked: Mapping[RowKey, Reader]
+    ) -> None:
+        """It locks the rows `locked` before the callback reads them."""
         if call.op not in declaration.callbacks:
             raise Error("INVALID", f"the step {declaration.name} has no {call.op}")
         try:
@@ -495,11 +511,11 @@ class Steps:
             raise Error("INVALID", f"the payload is not that of a call of the step {declaration.name}") from error
         zone = restore_timezone(declaration.database, payload)
         scope = StepScope(None, call)
-        scope.refuses_all = self._refuses_all
+        scope.refuses_all, overwrites = self._refuses_all, Overwrites(is_callback=True)
         with self._restore_context(context), zone, restore_rounding(payload), enter_scope(scope):
             async with (
                 open_handle(declaration.database, payload) as handle,
-                self._guard(declaration, handle, call, deadline) as work,
+                self._guard(declaration, handle, call, deadline, None, overwrites.check, overwrites) as work,
             ):
                 theirs = {name: payload[name] for name in ("schema", "translatedSchemas") if name in payload}
                 lost = dict(theirs.items() - (await work.local.read_schemas()).items()) if theirs else {}
@@ -512,6 +528,9 @@ class Steps:
                 if lost:
                     warn_once(OTHER_SCHEMA.format(declaration.name))
                 if declaration.runs_callback(work.verdict):
+                    for row, reader in sorted(locked.items(), key=str):
+                        lock = functools.partial(overwrites.read_row, work.local.owner, row, reader)
+                        await work.local.call_framework(lock)
                     await invoke(declaration, call.op, work, stored)
                     work.function = declaration.callbacks[call.op]
         if work.verdict == "RUN":

@@ -22,6 +22,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CyclicBarrier;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.IntFunction;
 import java.util.stream.IntStream;
 import org.apache.ibatis.session.ExecutorType;
 import org.springframework.beans.DirectFieldAccessor;
@@ -36,6 +37,7 @@ record StepResultChecks(Service s) {
         checkEmptySteps();
         checkCompensations();
         checkConfirms();
+        checkOverwrites();
         checkIsolation();
         checkCallersCaches();
         checkFullPool();
@@ -43,6 +45,25 @@ record StepResultChecks(Service s) {
         Guard.unsigned(s.jdbc().getDataSource()).consume("steps", UUID.randomUUID().toString(),
                 (connection, call) -> s.run(true, () -> s.stock.runScripted(account, 0, 0)));
         assertEquals(-1, readBalance(s.database, account));
+    }
+
+    /** Another transaction adds 5 after the first load of the step, and after that of its compensation. */
+    private void checkOverwrites() {
+        int account = openAccount(s.database);
+        List<Integer> runs = new CopyOnWriteArrayList<>();
+        IntFunction<Code> change = amount -> () -> {
+            Shop.Account row = s.stock.load(account);
+            if (!runs.contains(amount)) {
+                Service.connect(s.database).update("update account set balance = balance + 5 where id = ?", account);
+            }
+            runs.add(amount);
+            row.balance += amount;
+        };
+        List<String> warnings = collectWarnings("assent.jta", "This may be", () -> Service.awaitEnd(
+                s.run(false, () -> s.stock.delegate(store(change.apply(10)), store(change.apply(-10))))));
+        assertEquals(List.of(true), warnings.stream().map(each -> each.contains("overwrites a")).toList(), warnings.toString());
+        assertEquals(List.of(10, -10, -10), runs);
+        assertEquals(5, readBalance(s.database, account)); // the step has lost the first 5
     }
 
     private void checkEmptySteps() throws Exception {

@@ -46,6 +46,8 @@ final class GlobalTransaction implements Transaction {
     volatile boolean hasCalledOthers;
     /** While it is set, its prepared queries at MariaDB and MySQL lock their rows, and so bypass the snapshot. */
     volatile boolean readsLatest;
+    /** The same at PostgreSQL, for the queries of one table. */
+    volatile boolean locksLatest;
     /** Whether it had entities when it called a step. Their changes may reach any database later. */
     volatile boolean holdsEntities;
     /** What its steps have done in the databases that it may use itself. */

@@ -538,6 +538,10 @@ final class Pool {
             return transaction.readsLatest;
         }
 
+        boolean locksLatest() {
+            return transaction.locksLatest;
+        }
+
         boolean isVoting() {
             return voting;
         }

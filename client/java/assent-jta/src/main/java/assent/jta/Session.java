@@ -294,6 +294,9 @@ final class Session implements InvocationHandler {
             inspect((String) args[0]);
             if (branch != null && isMysql() && branch.readsLatest() && ((String) args[0]).matches(LEADING + "select\\b.*")) {
                 args[0] += " for update";
+            } else if (branch != null && isPostgresql() && branch.locksLatest()
+                    && ((String) args[0]).matches(LEADING + "select\\b(?!.*\\b(?:join|select)\\b).*")) {
+                args[0] += " for no key update";
             }
         } else if (name.equals("unwrap")) {
             expose();

@@ -101,13 +101,15 @@ public final class StepTransactions {
     }
 
     /** Runs a prepared query in the thread's transaction, and lets it see what steps have committed. */
-    public <T> T readLatest(Supplier<T> query) {
+    public <T> T readLatest(boolean locks, Supplier<T> query) {
         GlobalTransaction transaction = jta.activeTransaction();
         transaction.readsLatest = true;
+        transaction.locksLatest = locks;
         try {
             return query.get();
         } finally {
             transaction.readsLatest = false;
+            transaction.locksLatest = false;
         }
     }
 

@@ -11,8 +11,11 @@ import java.time.temporal.Temporal;
 import java.util.Collections;
 import java.util.IdentityHashMap;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.IntStream;
+import org.hibernate.JDBCException;
 import org.hibernate.annotations.DynamicUpdate;
+import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.event.service.spi.EventListenerRegistry;
@@ -22,18 +25,21 @@ import org.hibernate.persister.entity.EntityPersister;
 import org.hibernate.type.Type;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 
 /**
  * A caller's entity does not see what a step has committed, so its update would overwrite that. After a step, the row is
- * therefore compared with what the caller has loaded. This class is loaded only if Hibernate is present.
+ * therefore compared with what the caller has loaded. The same comparison finds the {@link Overwrites} of steps and callbacks.
+ * This class is loaded only if Hibernate is present.
  */
 final class StaleEntities {
     private static final Method GET_SESSION = ClassUtils.getMethod(PreUpdateEvent.class, "getSession");
 
     private final AssentJta jta;
     private final StepTransactions transactions;
+    private final Set<EntityPersister> unlockable = ConcurrentHashMap.newKeySet();
 
     private record Written(Set<Object> entities) {
     }
@@ -49,7 +55,7 @@ final class StaleEntities {
             Object unit = factory instanceof EntityManagerFactoryInfo info ? info.getNativeEntityManagerFactory() : factory;
             if (unit instanceof SessionFactoryImplementor hibernate) {
                 EventListenerRegistry events = hibernate.getEventEngine().getListenerRegistry();
-                events.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(check::checkUpdate);
+                events.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(event -> check.checkUpdate(event, factory));
                 events.getEventListenerGroup(EventType.PRE_INSERT).appendListener(event -> {
                     check.noteFirstWrite(event.getEntity());
                     return false;
@@ -70,7 +76,7 @@ final class StaleEntities {
     }
 
     /** Returns false, which lets Hibernate proceed. The type of the event's session differs between its versions. */
-    private boolean checkUpdate(PreUpdateEvent event) {
+    private boolean checkUpdate(PreUpdateEvent event, EntityManagerFactory factory) {
         Object[] loaded = event.getOldState();
         if (jta.isActive() && jta.getResource(StepScope.Caller.class) instanceof StepScope.Caller caller
                 && caller.sessions().stream().anyMatch(each -> each instanceof SharedSessionContractImplementor other
@@ -85,23 +91,57 @@ final class StaleEntities {
         EntityPersister persister = event.getPersister();
         SharedSessionContractImplementor session = (SharedSessionContractImplementor) ReflectionUtils.invokeMethod(
                 GET_SESSION, event);
-        if (!transactions.hasCalledStep() && !StepScope.CALLERS.contains(session)) {
-            return false;
+        if (transactions.hasCalledStep() || StepScope.CALLERS.contains(session)) {
+            String field = findOverwrittenField(event, session, false);
+            if (field != null) {
+                throw new AssentException("CONFLICT", "the field " + field + " of a " + persister.getEntityName()
+                        + " has changed since the caller of a step loaded it, and the caller's update would overwrite that. "
+                        + "Change the entity within a step, or refresh it after the step with LockModeType.PESSIMISTIC_WRITE",
+                        null);
+            }
+        } else if (jta.getResource(Overwrites.class) instanceof Overwrites overwrites && !persister.isVersioned()
+                && !overwrites.holds(persister.getEntityName(), event.getId()) && !isLocked(event.getEntity(), session)
+                && findOverwrittenField(event, session, overwrites.isCallback()) != null) {
+            Object id = event.getId();
+            overwrites.recordLoss(persister.getEntityName(), id, () -> readRow(persister, id, SharedEntityManagerCreator
+                    .createSharedEntityManager(factory).unwrap(SharedSessionContractImplementor.class), true));
         }
-        Object[] stored = transactions.readLatest(() -> persister.getDatabaseSnapshot(event.getId(), session));
+        return false;
+    }
+
+    private static boolean isLocked(Object entity, SharedSessionContractImplementor session) {
+        EntityEntry entry = session.getPersistenceContextInternal().getEntry(entity);
+        return entry == null || entry.getLockMode().name().matches("PESSIMISTIC.*|UPGRADE.*");
+    }
+
+    /** PostgreSQL cannot lock some views, which the cluster's next attempt then reads without a lock. */
+    private Object[] readRow(EntityPersister persister, Object id, SharedSessionContractImplementor session, boolean locks) {
+        try {
+            return transactions.readLatest(locks && !unlockable.contains(persister),
+                    () -> persister.getDatabaseSnapshot(id, session));
+        } catch (JDBCException e) {
+            if ("0A000".equals(e.getSQLState())) {
+                unlockable.add(persister);
+            }
+            throw e;
+        }
+    }
+
+    /** Null unless the update writes a field that has changed since the entity was loaded. */
+    private String findOverwrittenField(PreUpdateEvent event, SharedSessionContractImplementor session, boolean locks) {
+        EntityPersister persister = event.getPersister();
+        Object[] loaded = event.getOldState();
+        Object[] stored = readRow(persister, event.getId(), session, locks);
         int[] written = !event.getEntity().getClass().isAnnotationPresent(DynamicUpdate.class) ? null
                 : persister.findDirty(event.getState(), loaded, event.getEntity(), session);
         int[] changed = stored == null ? null : persister.findModified(stored, loaded, event.getEntity(), session);
         for (int index : changed == null ? new int[0] : changed) {
             if ((written == null || IntStream.of(written).anyMatch(each -> each == index))
                     && isComparable(persister.getPropertyTypes()[index], stored[index], loaded[index])) {
-                throw new AssentException("CONFLICT", "the field " + persister.getPropertyNames()[index] + " of a "
-                        + persister.getEntityName() + " has changed since the caller of a step loaded it, and the caller's "
-                        + "update would overwrite that. Change the entity within a step, or refresh it after the step with "
-                        + "LockModeType.PESSIMISTIC_WRITE", null);
+                return persister.getPropertyNames()[index];
             }
         }
-        return false;
+        return null;
     }
 
     /** A mutable class may lack {@code equals}, and the database may have rounded a time that this session wrote earlier. */

@@ -10,6 +10,8 @@ import org.springframework.transaction.support.TransactionSynchronizationUtils;
 
 /** Runs the confirms and compensations. The caller has verified that the request is the cluster's. */
 final class StepCallbacks {
+    private static final int STALE_ATTEMPTS = 3;
+
     private final StepRunner runner;
     private final StepPostProcessor steps;
 
@@ -46,14 +48,23 @@ final class StepCallbacks {
                 throw new IllegalStateException("the step " + name + " ran at " + payload.path("database").asText() + ", but its "
                         + "routing data source now chooses " + resource + ". Declare the router's key as a StepContext bean");
             }
-            return runGuarded(step, call, payload, body.path("result"), database);
+            Overwrites overwrites = new Overwrites(null);
+            for (int attempt = 1;; attempt++) {
+                try {
+                    return runGuarded(step, call, payload, body.path("result"), database, overwrites);
+                } catch (RuntimeException e) {
+                    if (!overwrites.isStale() || attempt == STALE_ATTEMPTS) {
+                        throw e;
+                    }
+                }
+            }
         } finally {
             contexts.values().forEach(context -> context.setter().accept(null));
         }
     }
 
     private Guard.Verdict runGuarded(BoundStep step, Call call, JsonNode payload, JsonNode result,
-            StepScope.Database database) throws Throwable {
+            StepScope.Database database, Overwrites overwrites) throws Throwable {
         StepMethod method = step.method;
         StepMethod.Callback callback = call.op().equals("cancel") ? method.cancel : method.confirm;
         int isolation = callback.isolation() != TransactionDefinition.ISOLATION_DEFAULT ? callback.isolation()
@@ -71,6 +82,8 @@ final class StepCallbacks {
             if (!committed && !(verdict == Guard.Verdict.EMPTY && method.alwaysCompensates)) {
                 return verdict;
             }
+            overwrites.lockRows();
+            runner.jta.putResource(Overwrites.class, overwrites);
             long token = committed ? runner.compensations.prepareCallback(step, call, doubt) : 0;
             CurrentStep current = new CurrentStep(call.branch(), committed);
             Object[] arguments = runner.json.decodeArguments(method, payload.path("arguments"),
@@ -92,10 +105,13 @@ final class StepCallbacks {
                 execution.verify();
                 TransactionSynchronizationUtils.triggerFlush();
                 checkEntities.run();
-                if (committed) {
-                    runner.transactions.inspectChanges(
-                            changes -> runner.compensations.checkCallback(call, token, changes, doubt));
-                }
+                overwrites.requireFresh(); // the same failure within the commit is logged
+                runner.transactions.inspectChanges(changes -> {
+                    overwrites.requireFresh();
+                    if (committed) {
+                        runner.compensations.checkCallback(call, token, changes, doubt);
+                    }
+                });
             }
             return verdict;
         });

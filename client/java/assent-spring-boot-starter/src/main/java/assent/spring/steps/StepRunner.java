@@ -90,6 +90,7 @@ final class StepRunner {
                     throw new AssentException("TXN_DECIDED", "the step " + method.name + " does not run, because transaction "
                             + owner + " has been rolled back", null);
                 }
+                jta.putResource(Overwrites.class, new Overwrites(doubt));
                 Object value = runMethod(method, attempt.branch(), call);
                 if (!jta.getRollbackOnly()) {
                     json.requireUnchanged(method, call.getArguments(), arguments);

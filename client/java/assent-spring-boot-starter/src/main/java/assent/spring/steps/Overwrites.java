@@ -1,0 +1,62 @@
+package assent.spring.steps;
+
+import assent.client.AssentException;
+import assent.jta.DoubtfulWork;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+
+/**
+ * The lost updates of one call of a step or callback. Those run concurrently, and callbacks run outside the locks of their
+ * callers. A callback is repeated with the rows locked from the start. A step cannot be repeated, so it causes a warning.
+ */
+final class Overwrites {
+    /** Null for a callback. */
+    private final Doubts.Call doubt;
+    /** For each row by its entity name and id, what locks it in the thread's transaction. */
+    private final Map<List<Object>, Runnable> locks = new HashMap<>();
+    private boolean isStale;
+
+    Overwrites(Doubts.Call doubt) {
+        this.doubt = doubt;
+    }
+
+    boolean isCallback() {
+        return doubt == null;
+    }
+
+    /** Whether the last attempt has failed in {@link #requireFresh}, or would have. */
+    boolean isStale() {
+        return isStale;
+    }
+
+    /** Call it before an attempt's first query, whose snapshot would be older than the locks. */
+    void lockRows() {
+        isStale = false;
+        locks.keySet().stream().sorted(Comparator.comparing(Object::toString)).forEach(row -> locks.get(row).run());
+    }
+
+    boolean holds(String entity, Object id) {
+        return locks.containsKey(List.of(entity, id));
+    }
+
+    /** An update is about to overwrite a change that has been made since the entity was loaded. */
+    void recordLoss(String entity, Object id, Runnable lock) {
+        if (isCallback()) {
+            isStale = true;
+            locks.put(List.of(entity, id), lock);
+        } else {
+            doubt.warnUnlessRefused(DoubtfulWork.LOCKS, "it overwrites a " + entity + " that another transaction has changed "
+                    + "since the step loaded it. Callbacks run outside the locks of their callers, so load it in the step with "
+                    + "LockModeType.PESSIMISTIC_WRITE");
+        }
+    }
+
+    /** Call it after each flush. */
+    void requireFresh() {
+        if (isStale) {
+            throw new AssentException("CONFLICT", "an entity has changed since a callback loaded it without a lock", null);
+        }
+    }
+}

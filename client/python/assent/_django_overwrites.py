@@ -1,0 +1,55 @@
+"""Shows Django's loads and saves to `_overwrites`.  This module replaces `Model.from_db` when it is imported."""
+
+import functools
+from collections.abc import Collection, Sequence
+from typing import Any
+
+from django.db import connections
+from django.db.models import Model
+from django.db.models.signals import pre_save
+
+from ._local import find_overwrites
+from ._overwrites import COMPARABLE_TYPES, ROWS_MAX
+from ._scope import current
+
+load_instance = vars(Model)["from_db"].__func__
+
+
+@functools.wraps(load_instance)
+def from_db(model: Any, db: str | None, field_names: Sequence[str], values: Sequence[object], **options: Any) -> Any:
+    if (scope := current.get()) is not None and scope.step is not None and db in connections:
+        overwrites = find_overwrites(connections[db].connection)
+        if overwrites is not None and len(overwrites.loaded) < ROWS_MAX:
+            loaded = dict(zip(field_names, values, strict=False))
+            overwrites.loaded[model._meta.db_table, repr(loaded.get(model._meta.pk.attname))] = loaded
+    return load_instance(model, db, field_names, values, **options)
+
+
+def check_save(sender: Any, instance: Any, using: str, update_fields: Collection[str] | None, **_: object) -> None:
+    if (scope := current.get()) is None or scope.step is None:
+        return
+    overwrites, meta, values = find_overwrites(connections[using].connection), sender._meta, vars(instance)
+    if overwrites is None or (primary_key := values.get(meta.pk.attname)) is None:
+        return
+    loaded = overwrites.loaded.get(key := (meta.db_table, repr(primary_key)), {})
+    names = [
+        field.attname
+        for field in meta.concrete_fields
+        if (update_fields is None or field.name in update_fields or field.attname in update_fields)
+        and not field.primary_key
+        and type(loaded.get(field.attname, ...)) in COMPARABLE_TYPES
+        and type(values.get(field.attname, ...)) in COMPARABLE_TYPES  # and so not an expression
+    ]
+
+    def read_row(wrapper: Any, locks: bool) -> Sequence[object] | None:
+        rows = sender._base_manager.using(wrapper.alias).filter(pk=primary_key).order_by()
+        if locks or wrapper.vendor == "mysql":
+            rows = rows.select_for_update(no_key=wrapper.features.has_select_for_no_key_update)
+        return next(iter(rows.values_list(*names)), None)
+
+    if names and overwrites.needs_check(key):
+        overwrites.compare(connections[using], key, [loaded[name] for name in names], read_row)
+
+
+Model.from_db = classmethod(from_db)  # type: ignore[method-assign,assignment]
+pre_save.connect(check_save)
