@@ -22,12 +22,18 @@ import assent.jta.DoubtfulWork;
 import assent.spring.steps.SagaStep;
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
+import jakarta.persistence.CollectionTable;
+import jakarta.persistence.Column;
+import jakarta.persistence.ElementCollection;
+import jakarta.persistence.Embeddable;
+import jakarta.persistence.Embedded;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.GeneratedValue;
 import jakarta.persistence.GenerationType;
 import jakarta.persistence.Id;
+import jakarta.persistence.JoinColumn;
 import jakarta.persistence.LockModeType;
 import jakarta.persistence.Table;
 import jakarta.persistence.TableGenerator;
@@ -45,6 +51,7 @@ import java.util.Set;
 import java.util.SortedSet;
 import java.util.TreeSet;
 import java.util.UUID;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.FutureTask;
 import java.util.function.Consumer;
 import org.apache.ibatis.annotations.CacheNamespace;
@@ -98,6 +105,24 @@ class LibraryTest {
         int version;
     }
 
+    @Embeddable
+    record Price(long cents, String currency) {
+    }
+
+    @Entity
+    @Table(name = "offer")
+    static class Offer {
+        @Id
+        int id;
+        @Embedded
+        Price price;
+        int views;
+        @ElementCollection
+        @CollectionTable(name = "offer_tag", joinColumns = @JoinColumn(name = "offer"))
+        @Column(name = "tag")
+        List<String> tags;
+    }
+
     /** Unlike the steps of {@link Shop.Stock}, it has no {@code @Transactional}. */
     static class Scripts {
         @SagaStep(name = "script", compensate = "undo")
@@ -141,7 +166,9 @@ class LibraryTest {
     static void start() throws Exception {
         CLIENT.post("/resource/bank-a/test", Map.of());
         Service.connect(POSTGRESQL).batchUpdate("create table ticket (id bigint primary key, version int)",
-                "create table ticket_id (name text primary key, n bigint)", "insert into ticket values (-1, 0)");
+                "create table ticket_id (name text primary key, n bigint)", "insert into ticket values (-1, 0)",
+                "create table offer (id int primary key, cents bigint, currency text, views int)",
+                "create table offer_tag (offer int, tag text)");
         s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a", "assent.strict=all",
                 "shop.scripts=true", "server.forward-headers-strategy=framework");
         unit = s.context.getBean(EntityManagerFactory.class);
@@ -369,6 +396,38 @@ class LibraryTest {
         for (List<Code> work : List.of(List.of(read, undo), List.of(write, undo), List.of(read, read))) {
             assertWarns(s, work.equals(List.of(read, undo)) ? "has only read" : null, () -> Service.awaitEnd(
                     s.run(false, () -> steps.runWithResult(store(work.get(0)), store(work.get(1))))));
+        }
+    }
+
+    @Test
+    void anEmbeddedValueIsComparedWithItsColumns() {
+        Service.connect(POSTGRESQL).update("insert into offer values (?, 5, 'EUR', 0)", account);
+        List<Integer> runs = new CopyOnWriteArrayList<>();
+        Code view = () -> runs.add(++entities.find(Offer.class, account).views);
+        s.run(true, () -> {
+            steps.run(store(write), 0);
+            view.run();
+        });
+        assertWarns(s, null, () -> Service.awaitEnd(s.run(false, () -> steps.run(store(view), store(view)))));
+        assertEquals(List.of(1, 2, 3, 4, 5), runs);
+        Code reprice = () -> Service.connect(POSTGRESQL).update("update offer set cents = cents + 1 where id = ?", account);
+        assertRefused("the field price", () -> s.run(true, () -> {
+            Offer offer = entities.find(Offer.class, account);
+            steps.run(store(() -> List.of(write, reprice).forEach(Shop::run)), store(() -> add(-1)));
+            offer.views++;
+        }));
+    }
+
+    @Test
+    void aStepThatChangesACollectionOfItsCallerIsReported() {
+        Service.connect(POSTGRESQL).update("insert into offer values (?, 5, 'EUR', 0)", account);
+        Code tag = () -> s.jdbc().update("insert into offer_tag values (?, 'new')", account);
+        for (boolean loads : List.of(false, true)) {
+            assertWarns(s, loads ? "Offer.tags" : null, () -> s.run(true, () -> {
+                List<String> tags = entities.find(Offer.class, account).tags;
+                assertTrue(!loads || !tags.isEmpty());
+                steps.run(store(tag), 0);
+            }));
         }
     }
 

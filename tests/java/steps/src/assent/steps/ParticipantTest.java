@@ -55,7 +55,8 @@ class ParticipantTest {
     /** {@code balance} results unless it is refused, and {@code refusedBalance} otherwise. Without a text it is beyond doubt. */
     private record Situation(String path, String op, String text, long balance, long refusedBalance) {
         boolean isRefusedByAll() {
-            return !path.startsWith("servlet") && !path.equals("functionBefore");
+            return !path.startsWith("servlet") && !path.equals("functionBefore")
+                    && !(path.equals("miss") && op.equals("confirm"));
         }
     }
 
@@ -70,6 +71,7 @@ class ParticipantTest {
             new Situation("servlet", "action", null, 1, 1),
             new Situation("apart", "action", "writes outside", 1, 0),
             new Situation("miss", "action", "changed no row", 0, 0),
+            new Situation("miss", "confirm", "changed no row", 0, 0),
             new Situation("read", "try", "changed no row", 0, 0),
             new Situation("lookup", "action", null, 1, 1),
             new Situation("entity", "action", null, 1, 1),
@@ -116,7 +118,8 @@ class ParticipantTest {
 
         /** Warnings come once for each route. */
         @PostMapping({"/action/{way:before}/{id}", "/action/{way:after}/{id}", "/action/{way}/{id}", "/compensate/{way}/{id}",
-            "/try/{way}/{id}", "/action/{way:functionBefore}/{id}", "/action/{way:functionAfter}/{id}"})
+            "/try/{way}/{id}", "/confirm/{way}/{id}",
+            "/action/{way:functionBefore}/{id}", "/action/{way:functionAfter}/{id}"})
         String handle(@PathVariable("way") String way, @PathVariable("id") int id, HttpServletRequest request) throws Exception {
             Code function = () -> jdbc.queryForList("select add_one(?)", id);
             Code write = () -> jdbc.update("update account set balance = balance + 1 where id = ?", id);
@@ -250,10 +253,16 @@ class ParticipantTest {
     }
 
     private static List<String> callTwice(int port, String op, String path, int account) throws Exception {
-        HttpRequest request = HttpRequest.newBuilder(URI.create("http://127.0.0.1:" + port + "/" + op + "/" + path + "/"
-                + account)).headers("Assent-Xid", UUID.randomUUID().toString(), "Assent-Branch", "b", "Assent-Op", op)
-                .POST(HttpRequest.BodyPublishers.noBody()).build();
-        return List.of(HTTP.send(request, HttpResponse.BodyHandlers.ofString()).body(),
-                HTTP.send(request, HttpResponse.BodyHandlers.ofString()).body());
+        String xid = UUID.randomUUID().toString();
+        if (op.equals("confirm")) {
+            call(port, xid, "try", "nothing", account);
+        }
+        return List.of(call(port, xid, op, path, account), call(port, xid, op, path, account));
+    }
+
+    private static String call(int port, String xid, String op, String path, int account) throws Exception {
+        return HTTP.send(HttpRequest.newBuilder(URI.create("http://127.0.0.1:" + port + "/" + op + "/" + path + "/" + account))
+                .headers("Assent-Xid", xid, "Assent-Branch", "b", "Assent-Op", op).POST(HttpRequest.BodyPublishers.noBody())
+                .build(), HttpResponse.BodyHandlers.ofString()).body();
     }
 }

@@ -14,9 +14,11 @@ import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
+import java.util.stream.Collectors;
 import javax.sql.DataSource;
 
 /** Not part of the API. Connects the starter's declared steps to JTA transactions; docs/reference/steps.md has the protocol. */
@@ -203,6 +205,13 @@ public final class StepTransactions {
             } catch (AssentException e) {
                 throw explain("store the result of", e);
             }
+        }
+
+        /** After the step's commit, if its caller has entities: the tables that it has written at PostgreSQL. */
+        public Set<String> listWrittenTables(Doubt doubt) {
+            return enclosing.stepUses.stream().filter(use -> use.doubt() == doubt)
+                    .flatMap(use -> use.tables().entrySet().stream()).filter(Map.Entry::getValue)
+                    .map(table -> table.getKey().substring(table.getKey().indexOf('.') + 1)).collect(Collectors.toSet());
         }
 
         public void succeed() {

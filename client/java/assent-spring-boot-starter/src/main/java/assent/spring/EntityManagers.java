@@ -7,6 +7,7 @@ import jakarta.persistence.EntityManagerFactory;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import org.springframework.dao.support.DataAccessUtils;
 import org.springframework.orm.jpa.DefaultJpaDialect;
@@ -51,6 +52,12 @@ public final class EntityManagers {
                 .filter(each -> each instanceof EntityManagerHolder holder && holder.getEntityManager().isOpen())
                 .map(holder -> ((EntityManagerHolder) holder).getEntityManager().getDelegate())
                 .filter(session -> !(BootClasses.HAS_HIBERNATE && HibernateSupport.isEmpty(session))).toList();
+    }
+
+    /** The roles of the collections that these sessions have loaded from the tables. */
+    public static List<String> listLoadedCollections(List<Object> sessions, Set<String> tables) {
+        return !BootClasses.HAS_HIBERNATE ? List.of() : sessions.stream()
+                .map(session -> HibernateSupport.findLoadedCollection(session, tables)).filter(Objects::nonNull).toList();
     }
 
     /** The filters of Hibernate that each of the thread's entity managers has enabled, by its factory. */

@@ -164,8 +164,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
         @Override
         public void prepareCommit(Runnable pending) {
-            if (!hasWritten && (op.equals("action") || op.equals("try"))
-                    && TransactionSynchronizationManager.isSynchronizationActive()) {
+            if (!hasWritten && TransactionSynchronizationManager.isSynchronizationActive()) {
                 flush = pending;
                 TransactionSynchronizationManager.registerSynchronization(this);
             }
@@ -174,7 +173,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         /** JPA writes only within the commit. A warning can wait for that, but a refusal cannot. */
         @Override
         public void beforeCommit(boolean readOnly) {
-            if (doubts.refuses(DoubtfulWork.EMPTY_ACTIONS, refusal)) {
+            if (doubts.refuses(DoubtfulWork.EMPTY_ACTIONS, isAction() ? refusal : Refusal.IF_LISTED)) {
                 flush.run();
                 checkChanges();
             }
@@ -185,8 +184,15 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             checkChanges();
         }
 
+        private boolean isAction() {
+            return op.equals("action") || op.equals("try");
+        }
+
         private void checkChanges() {
-            if (hasRun && !hasWritten) {
+            if (hasRun && !hasWritten && !isAction()) {
+                doubts.report(DoubtfulWork.EMPTY_ACTIONS, Refusal.IF_LISTED, "the " + op + " at " + name + " has changed no row, "
+                        + "unless a function has, but counts as done. Throw to have it repeated");
+            } else if (hasRun && !hasWritten) {
                 doubts.report(DoubtfulWork.EMPTY_ACTIONS, refusal, "the " + op + " at " + name + " has changed no row, unless a "
                         + "function has, but counts as done, so a rollback runs its compensation. Decline with Guard.Refusal");
             }

@@ -7,9 +7,12 @@ import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
+import java.util.TreeSet;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.hibernate.HibernateException;
 import org.hibernate.boot.Metadata;
@@ -28,6 +31,7 @@ import org.hibernate.event.service.spi.EventListenerGroup;
 import org.hibernate.event.spi.EventType;
 import org.hibernate.event.spi.FlushEventListener;
 import org.hibernate.integrator.spi.Integrator;
+import org.hibernate.persister.collection.CollectionPersister;
 import org.hibernate.resource.transaction.spi.TransactionCoordinatorBuilder;
 import org.hibernate.service.ServiceRegistry;
 import org.hibernate.service.spi.ServiceContributor;
@@ -112,6 +116,21 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
     public static Set<String> listFilters(Object session) {
         return session instanceof SharedSessionContractImplementor hibernate
                 ? hibernate.getLoadQueryInfluencers().getEnabledFilterNames() : Set.of();
+    }
+
+    /** Not part of the API. The role of a collection that the session has loaded from one of these tables, or null. */
+    public static String findLoadedCollection(Object session, Set<String> tables) {
+        Set<String> roles = new TreeSet<>();
+        if (session instanceof SharedSessionContractImplementor hibernate && !tables.isEmpty()) {
+            hibernate.getPersistenceContextInternal().forEachCollectionEntry((collection, entry) -> {
+                CollectionPersister persister = entry.getLoadedPersister();
+                if (collection.wasInitialized() && persister != null && Stream.of(persister.getCollectionSpaces())
+                        .anyMatch(name -> tables.contains(name.replaceAll(".*\\.|\"", "").toLowerCase(Locale.ROOT)))) {
+                    roles.add(persister.getRole());
+                }
+            }, false);
+        }
+        return roles.stream().findFirst().orElse(null);
     }
 
     /** An application may decorate the manager, so only Hibernate's own platforms are known to lead elsewhere. */

@@ -10,10 +10,13 @@ import java.sql.Clob;
 import java.time.temporal.Temporal;
 import java.util.Collections;
 import java.util.IdentityHashMap;
+import java.util.List;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.IntStream;
+import java.util.stream.Stream;
 import org.hibernate.JDBCException;
+import org.hibernate.StatelessSession;
 import org.hibernate.annotations.DynamicUpdate;
 import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
@@ -22,6 +25,7 @@ import org.hibernate.event.service.spi.EventListenerRegistry;
 import org.hibernate.event.spi.EventType;
 import org.hibernate.event.spi.PreUpdateEvent;
 import org.hibernate.persister.entity.EntityPersister;
+import org.hibernate.type.CompositeType;
 import org.hibernate.type.Type;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
@@ -137,16 +141,49 @@ final class StaleEntities {
         int[] changed = stored == null ? null : persister.findModified(stored, loaded, event.getEntity(), session);
         for (int index : changed == null ? new int[0] : changed) {
             if ((written == null || IntStream.of(written).anyMatch(each -> each == index))
-                    && isComparable(persister.getPropertyTypes()[index], stored[index], loaded[index])) {
+                    && (persister.getPropertyTypes()[index] instanceof CompositeType embedded
+                            ? hasChanged(event, session, index, embedded)
+                            : isComparable(persister.getPropertyTypes()[index], stored[index], loaded[index]))) {
                 return persister.getPropertyNames()[index];
             }
         }
         return null;
     }
 
+    /** Hibernate's snapshot lacks the values of an embedded field, so it takes a query. The session may be closed by now. */
+    private boolean hasChanged(PreUpdateEvent event, SharedSessionContractImplementor session, int index, CompositeType type) {
+        EntityPersister persister = event.getPersister();
+        if (persister.getIdentifierPropertyName() == null || hasAssociation(type)) {
+            return false;
+        }
+        String query = "select e." + persister.getPropertyNames()[index] + " from " + persister.getEntityName()
+                + " e where e." + persister.getIdentifierPropertyName() + " = ?1";
+        try (StatelessSession reader = session.getFactory()
+                .openStatelessSession(session.getJdbcCoordinator().getLogicalConnection().getPhysicalConnection())) {
+            List<?> rows = transactions.readLatest(false,
+                    () -> reader.createSelectionQuery(query, Object.class).setParameter(1, event.getId()).getResultList());
+            return !rows.isEmpty() && differs(type, rows.get(0), event.getOldState()[index]);
+        }
+    }
+
+    private static boolean hasAssociation(Type type) {
+        return type.isAssociationType()
+                || type instanceof CompositeType parts && Stream.of(parts.getSubtypes()).anyMatch(StaleEntities::hasAssociation);
+    }
+
+    private static boolean differs(Type type, Object stored, Object loaded) {
+        if (!(type instanceof CompositeType parts)) {
+            return isComparable(type, stored, loaded) && !type.isSame(stored, loaded);
+        }
+        Object[] none = new Object[parts.getSubtypes().length];
+        Object[] storedParts = stored == null ? none : parts.getPropertyValues(stored);
+        Object[] loadedParts = loaded == null ? none : parts.getPropertyValues(loaded);
+        return IntStream.range(0, none.length).anyMatch(i -> differs(parts.getSubtypes()[i], storedParts[i], loadedParts[i]));
+    }
+
     /** A mutable class may lack {@code equals}, and the database may have rounded a time that this session wrote earlier. */
     private static boolean isComparable(Type type, Object stored, Object loaded) {
-        return !type.isCollectionType() && (stored == null || loaded == null || (!type.isMutable() || type.isComponentType())
+        return !type.isCollectionType() && (stored == null || loaded == null || !type.isMutable()
                 && !(loaded instanceof Temporal || loaded instanceof Blob || loaded instanceof Clob));
     }
 }

@@ -127,6 +127,11 @@ final class StepScope {
             }
             manager.commit(status);
             Mappers.clearCaches();
+            if (!sessions.isEmpty()) {
+                EntityManagers.listLoadedCollections(sessions, attempt.listWrittenTables(doubt)).forEach(role ->
+                        doubt.warnUnlessRefused(DoubtfulWork.CACHES, "it writes to the table of " + role + ", which its caller "
+                                + "has loaded and still sees unchanged. Return what the caller needs, or refresh the owner"));
+            }
             return result;
         } finally {
             CurrentStep.CURRENT.set(enclosing);
