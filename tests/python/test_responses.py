@@ -433,6 +433,14 @@ def test_a_successful_action_without_a_write_is_reported(participant, caplog):
         with assent.outside():
             return await idle(participant, handle, open_block)
 
+    async def read(participant, handle, open_block):
+        async with open_block():
+            if handle == "bank":
+                DjangoAccount.objects.using(handle).count()
+            else:
+                await resolve(handle.get(Account, participant.account))
+        return 200, {}
+
     idle = respond_inside(200, amount=0)
     for strict, plan, op, report, status in [
             (False, idle, "action", "logged", 200), (True, idle, "try", "logged", 200), ("all", idle, "action", "logged", 500),
@@ -443,6 +451,11 @@ def test_a_successful_action_without_a_write_is_reported(participant, caplog):
         participant.begin()
         with stacks.expect_report(report, "has changed no row", caplog):
             assert participant.call(plan, op) == status
+    for plan, report in (idle, ""), (read, "logged"), (respond_inside(200, amount=-10), ""):
+        participant.begin()
+        assert participant.call(respond_inside(200)) == 200
+        with stacks.expect_report(report, "compensate has used the database and changed no row", caplog):
+            assert participant.call(plan, "compensate") == 200
 
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "flask-session-pymysql"])

@@ -152,6 +152,27 @@ def test_a_lock_outlasts_the_work_that_it_protects(client, bank, caplog, monkeyp
     assert committed[1] is bank.connections[last]
 
 
+def test_a_view_does_not_hide_an_old_snapshot(client, bank, caplog):
+    def credit(session):
+        session.execute(sqlalchemy.text(bank.sql(1)))
+
+    server, connection = bank.servers[1], bank.connections[1]
+    server.run("create or replace view balances as select * from account")
+    assent._unseen_writes.views.clear()
+    engine = stacks.Connection("pymysql", server).create_engine()
+    step = assent.Steps(engine, url="http://127.0.0.1:9", key="k" * 32).saga_step(compensate=credit)(credit)
+    try:
+        for sql, report in ("select 1 from dual", ""), ("select * from balances", "logged"):
+            with stacks.expect_report(report, "had begun to read", caplog), client.transaction(strict="all") as tx:
+                tx.join(server.name, connection)
+                execute(connection, "select * from balances")
+                step()
+                execute(connection, sql)
+    finally:
+        engine.dispose()
+        server.run("drop view balances")
+
+
 def test_a_branch_cannot_commit_alone(client, bank):
     with client.transaction(wait=90) as tx:
         bank.transfer(tx)

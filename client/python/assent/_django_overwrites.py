@@ -51,5 +51,5 @@ def check_save(sender: Any, instance: Any, using: str, update_fields: Collection
         overwrites.compare(connections[using], key, [loaded[name] for name in names], read_row)
 
 
-Model.from_db = classmethod(from_db)  # type: ignore[method-assign,assignment]
+Model.from_db = classmethod(from_db)  # type: ignore[arg-type]
 pre_save.connect(check_save)

@@ -13,7 +13,7 @@ from ._database import ENDED, GUARD_TABLE, check_table_name
 from ._errors import Error, Refused
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
 from ._local import Local, is_connector, open_local
-from ._rows import FIRST_STATES, Rows
+from ._rows import FIRST_STATES, TRIED, Rows
 from ._savepoints import Markers, NoWrite, check_losses, explain_no_write, has_only_counted_writes, has_work
 from ._scope import (
     Block,
@@ -69,6 +69,7 @@ NO_CHANGE = (
     "a guarded action or try has changed no row, but counts as done, and a rollback will compensate it: to decline, "
     "raise assent.Refused; if it needs no write, enter the block in assent.outside()"
 )
+IDLE_CALLBACK = "a guarded {} has used the database and changed no row, but counts as done: to fail, raise"
 NO_WRITE = "a guarded block has caught an error and left no write, but counts as done: raise the error"
 NO_WRITE_FOR_MESSAGE = (
     "a block of message_on_commit() has changed no row, but its message is sent, even after a `return`: to decline, "
@@ -274,6 +275,10 @@ class GuardedBlock:
         else:
             self.report_no_write(scope, cause)
             self._idleness = NO_CHANGE if cause == "none" and self.is_delivered and is_due else ""
+            is_idle = local.has_statements and not (scope.has_declared_work or has_work(scope) or local.before_commit)
+            if cause == "none" and self.is_delivered and FIRST_STATES[self._call.op] != TRIED and is_idle:
+                warn = functools.partial(warn_once, IDLE_CALLBACK.format(self._call.op))
+                warn() if handler is None else handler.doubt_success(warn)
 
     def _report_idleness(self) -> None:
         if self._idleness:

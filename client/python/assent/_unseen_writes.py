@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Literal, get_args
 from ._commit_order import Locks
 from ._database import Database
 from ._savepoints import find_scope
-from ._scope import Block, current, warn_or_refuse
+from ._scope import Block, current, warn_once, warn_or_refuse
 from ._sql_text import calls_routine, strip_values
 
 if TYPE_CHECKING:
@@ -48,6 +48,7 @@ INDIRECT_OBJECTS = """
     where s = {} and left(n, 6) <> ? limit 1
 """
 TABLES = "select distinct lower(table_name) as assent_name from information_schema.tables where table_schema {}"
+VIEWS = "select lower(table_name) as assent_name from information_schema.views where table_schema in ({}, ?)"
 PREPARED_WRITES = """
     select 1 from pg_catalog.pg_locks join pg_catalog.pg_class c on c.oid = relation
     where pid is null and mode = 'RowExclusiveLock' and lower(relname) = ?
@@ -102,6 +103,7 @@ is_indirect: dict[str, bool] = {}
 # By resource: the checksums of its tables, since a caller may not say in which databases it has written.
 table_hashes: dict[str, set[str]] = {}
 expiries: dict[str, float] = {}  # by resource, of both
+views: dict[str, tuple[float, set[str]]] = {}  # by database: their names, after the time at which those expire
 outside_tables: set[str] = set()  # those into which blocks have inserted in `outside()`
 # With their resources, the tables whose rows joined requests have read without a lock and then overwritten.
 overwritten_tables: set[tuple[str, str]] = set()
@@ -159,6 +161,7 @@ class Tables:
         self._services: set[str] = set() if enclosing is None else enclosing._services  # those that have written
         self._written: set[tuple[str, str]] = set()
         self._usages: list[TableUsage] = []
+        self._follows_reads = enclosing is not None and any(usage._reads for usage in enclosing._usages)
         self._indirect: set[str] = set()  # the resources at which any statement may write any table
 
     def add_unseen(self, header: str | None, *service: str) -> None:
@@ -201,8 +204,12 @@ class Tables:
             self._indirect.add(resource)
 
     async def inspect_step(self, local: "Local") -> None:
-        if self._unseen and local.database.KINDS:
-            await self.inspect(local, local.name_database(), may_write=False)
+        name, database = local.name_database(), local.database
+        if self._unseen and database.KINDS:
+            await self.inspect(local, name, may_write=False)
+        if self._follows_reads and database.KINDS and time.monotonic() > views.get(name, (0, None))[0]:
+            rows = await database.fetch(VIEWS.format("current_schema()" if database.HAS_SETTINGS else "database()"), "")
+            views[name] = time.monotonic() + CATALOG_SECONDS, {row[0] for row in rows}
 
     def watch(self, local: "Local", *resource: str) -> "TableUsage":
         """Follow the statements of a branch at `resource`, or of a step."""
@@ -308,11 +315,12 @@ class TableUsage:
                 reported_tables.add((resource, overwritten))
                 tables.report(OVERWRITE.format(overwritten, resource))
         if tables._unseen or self._stale:
-            self._check(INSERT.sub(" ", text), overwritten)
+            self._check(INSERT.sub(" ", text), target and target[1])
         if tables._block.is_joined and tables._block.step is None and "lock" in text and UNLOCK.search(text):
             tables.report(UNLOCKED)
 
     def _check(self, text: str, overwritten: str | None) -> None:
+        """`overwritten` is the table of an update that does not add to the old value."""
         resource, unseen, words = self.names[0], self._tables._unseen, sorted(set(WORD.findall(text)))
         if table := next((word for word in words if hash_table(resource, word) in unseen), None):
             self._tables.report(UNSEEN.format(f"the table {table} at {resource}"))
@@ -324,3 +332,8 @@ class TableUsage:
         for table, was_read in self._stale.copy().items():
             if (is_snapshot_read and table in words) or (was_read and table == overwritten):
                 self._tables.report(STALE.format(table, resource))
+            elif self._tables.policy != "allow" and any(  # the view may show that table
+                (is_snapshot_read and view in words) or (table == overwritten and self._has_read(view))
+                for view in views.get(self.names[-1], (0, ()))[1]
+            ):
+                warn_once(STALE.format(table, resource) + DECLARATION)
