@@ -250,9 +250,10 @@ def test_at_covers_every_write_of_the_local_transaction(client, bank, monkeypatc
 
 def test_at_before_any_enrolment_names_the_cause(client, bank):
     postgresql, mariadb = bank.servers
-    client.request("PUT", "resource/bare", postgresql.resource | {"database": "template1"})
+    postgresql.run("create database bare")  # the node's idle connection to template1 would block other tests
+    client.request("PUT", "resource/bare", postgresql.resource | {"database": "bare"})
     bank.connections[1].select_db("mysql")
-    with contextlib.closing(psycopg.connect(f"{postgresql.dsn} dbname=template1")) as bare:
+    with contextlib.closing(psycopg.connect(f"{postgresql.dsn} dbname=bare")) as bare:
         for resource, connection in ("bare", bare), (mariadb.name, bank.connections[1]):
             with pytest.raises(assent.Error, match="enrol its tables"), client.transaction("AT", wait=90) as tx:
                 tx.join(resource, connection)
