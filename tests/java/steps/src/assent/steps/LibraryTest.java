@@ -12,6 +12,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_NESTED;
+import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRED;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
 
 import assent.client.AssentException;
@@ -46,9 +47,11 @@ import java.time.Instant;
 import java.util.Arrays;
 import java.util.Comparator;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
 import java.util.SortedSet;
+import java.util.TimeZone;
 import java.util.TreeSet;
 import java.util.UUID;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -60,6 +63,8 @@ import org.apache.ibatis.annotations.Update;
 import org.hibernate.Session;
 import org.hibernate.annotations.Filter;
 import org.hibernate.annotations.FilterDef;
+import org.hibernate.annotations.JdbcTypeCode;
+import org.hibernate.type.SqlTypes;
 import org.jdbi.v3.core.Jdbi;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
@@ -70,9 +75,11 @@ import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.mybatis.spring.SqlSessionFactoryBean;
 import org.mybatis.spring.SqlSessionTemplate;
+import org.springframework.context.i18n.LocaleContextHolder;
 import org.springframework.dao.DataAccessException;
 import org.springframework.http.HttpEntity;
 import org.springframework.http.HttpHeaders;
+import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.scheduling.TaskScheduler;
 import org.springframework.scheduling.config.FixedRateTask;
@@ -123,6 +130,21 @@ class LibraryTest {
         List<String> tags;
     }
 
+    /** Without {@code equals}, so Hibernate always takes it for changed. */
+    static class Terms {
+        public int freeKm;
+    }
+
+    @Entity
+    @Table(name = "contract")
+    static class Contract {
+        @Id
+        int id;
+        @JdbcTypeCode(SqlTypes.JSON)
+        Terms terms;
+        int used;
+    }
+
     /** Unlike the steps of {@link Shop.Stock}, it has no {@code @Transactional}. */
     static class Scripts {
         @SagaStep(name = "script", compensate = "undo")
@@ -168,7 +190,8 @@ class LibraryTest {
         Service.connect(POSTGRESQL).batchUpdate("create table ticket (id bigint primary key, version int)",
                 "create table ticket_id (name text primary key, n bigint)", "insert into ticket values (-1, 0)",
                 "create table offer (id int primary key, cents bigint, currency text, views int)",
-                "create table offer_tag (offer int, tag text)");
+                "create table offer_tag (offer int, tag text)",
+                "create table contract (id int primary key, terms jsonb, used int)");
         s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a", "assent.strict=all",
                 "shop.scripts=true", "server.forward-headers-strategy=framework");
         unit = s.context.getBean(EntityManagerFactory.class);
@@ -416,6 +439,53 @@ class LibraryTest {
             steps.run(store(() -> List.of(write, reprice).forEach(Shop::run)), store(() -> add(-1)));
             offer.views++;
         }));
+    }
+
+    @Test
+    void aJsonValueWithoutEqualsIsComparedByItsFields() {
+        JdbcTemplate other = Service.connect(POSTGRESQL);
+        other.update("insert into contract values (?, '{\"freeKm\": 1}', 0)", account);
+        Code extend = () -> other.update("update contract set terms = jsonb_build_object('freeKm', (terms -> 'freeKm')::int + 1) "
+                + "where id = ?", account);
+        Consumer<Code> inMethod = work -> new UnseenWriteChecks(s, s).runApart(PROPAGATION_REQUIRED, work);
+        join(() -> inMethod.accept(() -> add(entities.find(Contract.class, account).terms.freeKm)));
+        join(() -> {
+            inMethod.accept(write);
+            entities.find(Contract.class, account);
+            extend.run();
+        });
+        assertRefused("outside any @Transactional", () -> join(() -> {
+            inMethod.accept(write);
+            entities.find(Contract.class, account).terms.freeKm = 9;
+        }));
+        s.run(true, () -> {
+            steps.run(store(write), 0);
+            entities.find(Contract.class, account).used++;
+        });
+        assertRefused("the field terms", () -> s.run(true, () -> {
+            Contract contract = entities.find(Contract.class, account);
+            steps.run(store(() -> List.of(write, extend).forEach(Shop::run)), store(() -> add(-1)));
+            contract.used++;
+        }));
+        assertEquals("3 1", other.queryForObject("select terms ->> 'freeKm' || ' ' || used from contract where id = ?",
+                String.class, account));
+    }
+
+    @Test
+    void aCallbackHasTheLocaleOfItsStep() throws Exception {
+        List<String> seen = new CopyOnWriteArrayList<>();
+        Code note = () -> {
+            seen.add(LocaleContextHolder.getLocale() + " " + LocaleContextHolder.getTimeZone().getID());
+            write.run();
+        };
+        LocaleContextHolder.setLocale(Locale.GERMANY);
+        LocaleContextHolder.setTimeZone(TimeZone.getTimeZone("Asia/Tokyo"));
+        try {
+            Service.awaitEnd(s.run(false, () -> steps.run(store(note), store(note))));
+        } finally {
+            LocaleContextHolder.resetLocaleContext();
+        }
+        assertEquals(List.of("de_DE Asia/Tokyo", "de_DE Asia/Tokyo"), seen);
     }
 
     @Test

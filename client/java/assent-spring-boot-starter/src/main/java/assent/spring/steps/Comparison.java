@@ -16,8 +16,11 @@ import java.util.SortedSet;
 import java.util.function.Consumer;
 import org.springframework.util.ReflectionUtils;
 
-/** Compares a value with its copy field by field, because the application's {@code equals} may be missing or use only an id. */
-final class Comparison {
+/**
+ * Not part of the API. Compares a value with its copy field by field, because the application's {@code equals} may be missing or
+ * use only an id.
+ */
+public final class Comparison {
     private final Consumer<Object> visitor;
     /** The pairs whose comparison is running, which ends a cycle. */
     private final Map<Object, Object> open = new IdentityHashMap<>();
@@ -28,6 +31,10 @@ final class Comparison {
 
     Comparison(Consumer<Object> visitor) {
         this.visitor = visitor;
+    }
+
+    public static boolean isSame(Object value, Object copy) {
+        return new Comparison(ignored -> { }).findDifference(value, copy) == null;
     }
 
     /** Returns the path and kind of the first difference, without the values; or null. */

@@ -47,9 +47,9 @@ final class Overwrites {
             isStale = true;
             locks.put(List.of(entity, id), lock);
         } else {
-            doubt.warnUnlessRefused(DoubtfulWork.LOCKS, "it overwrites a " + entity + " that another transaction has changed "
-                    + "since the step loaded it. Callbacks run outside the locks of their callers, so load it in the step with "
-                    + "LockModeType.PESSIMISTIC_WRITE");
+            doubt.warnUnlessRefused(DoubtfulWork.LOCKS, "it overwrites a " + entity + " that another transaction, or an update "
+                    + "query of its own, has changed since the step loaded it. Callbacks run outside the locks of their callers, "
+                    + "so load it in the step with LockModeType.PESSIMISTIC_WRITE, and refresh it after such a query");
         }
     }
 

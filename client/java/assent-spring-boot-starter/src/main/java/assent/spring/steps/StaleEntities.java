@@ -8,7 +8,9 @@ import java.lang.reflect.Method;
 import java.sql.Blob;
 import java.sql.Clob;
 import java.time.temporal.Temporal;
+import java.util.Calendar;
 import java.util.Collections;
+import java.util.Date;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Set;
@@ -25,6 +27,7 @@ import org.hibernate.event.service.spi.EventListenerRegistry;
 import org.hibernate.event.spi.EventType;
 import org.hibernate.event.spi.PreUpdateEvent;
 import org.hibernate.persister.entity.EntityPersister;
+import org.hibernate.type.BasicType;
 import org.hibernate.type.CompositeType;
 import org.hibernate.type.Type;
 import org.springframework.beans.factory.ListableBeanFactory;
@@ -181,9 +184,16 @@ final class StaleEntities {
         return IntStream.range(0, none.length).anyMatch(i -> differs(parts.getSubtypes()[i], storedParts[i], loadedParts[i]));
     }
 
-    /** A mutable class may lack {@code equals}, and the database may have rounded a time that this session wrote earlier. */
+    /**
+     * Whether a difference that Hibernate sees counts. A mutable class may lack {@code equals}, and the database may have rounded
+     * a time that this session wrote earlier.
+     */
     private static boolean isComparable(Type type, Object stored, Object loaded) {
-        return !type.isCollectionType() && (stored == null || loaded == null || !type.isMutable()
-                && !(loaded instanceof Temporal || loaded instanceof Blob || loaded instanceof Clob));
+        if (type.isCollectionType() || stored == null || loaded == null) {
+            return !type.isCollectionType();
+        }
+        return !(loaded instanceof Temporal || loaded instanceof Date || loaded instanceof Calendar || loaded instanceof Blob
+                || loaded instanceof Clob)
+                && (!type.isMutable() || type instanceof BasicType && !Comparison.isSame(stored, loaded));
     }
 }

@@ -34,6 +34,7 @@ final class StepCallbacks {
         }
         JsonNode payload = body.has("resultKind") ? body.path("payload") : body;
         Map<String, StepContext> contexts = runner.settings().contexts();
+        Runnable resetLocale = CallerLocale.restore(payload);
         try {
             payload.path("context").properties().forEach(stored -> {
                 if (!contexts.containsKey(stored.getKey())) {
@@ -59,6 +60,7 @@ final class StepCallbacks {
                 }
             }
         } finally {
+            resetLocale.run();
             contexts.values().forEach(context -> context.setter().accept(null));
         }
     }

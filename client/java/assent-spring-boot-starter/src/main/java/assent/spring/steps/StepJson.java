@@ -166,7 +166,8 @@ final class StepJson {
             return mapper.readerFor(mapper.constructType(type)).readValue(stored);
         } catch (IOException e) {
             throw new IllegalArgumentException("cannot read the " + what + " of the step " + step.name + " from JSON: "
-                    + (e instanceof JsonProcessingException json ? json.getOriginalMessage() : e.getMessage()), e);
+                    + (e instanceof JsonProcessingException json ? json.getOriginalMessage() : e.getMessage())
+                    + (stored.toString().contains("$$_hibernate") ? ". It has a lazy entity: use its id instead" : ""), e);
         }
     }
 }

@@ -173,6 +173,7 @@ final class StepRunner {
         ObjectNode payload = json.createObject();
         payload.set("arguments", arguments);
         settings.contexts().forEach((name, context) -> payload.withObject("/context").put(name, context.getter().get()));
+        CallerLocale.store(payload);
         StepScope.Database database = scope.prepareDatabase(step);
         if (!(step.dataSource instanceof DescribedDataSource || step.dataSource instanceof AgroalDataSource)) {
             payload.put("database", database.resource()); // a router must choose it again for the callbacks
