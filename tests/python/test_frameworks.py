@@ -24,6 +24,7 @@ import werkzeug.serving
 from django.db import transaction
 from processes import until
 from sqlalchemy import orm
+from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from stacks import Account, DjangoAccount, Stack
 from test_guard import KEY, UNSIGNED, make_request
 
@@ -129,6 +130,43 @@ def test_after_commit_of_a_session_over_several_databases(assent_client, bank):
     credit(lambda xid: None)
     assert seen == [125]
     engine.dispose()
+
+
+@pytest.mark.parametrize("way", ["begin", "begin_async", "step"])
+@pytest.mark.parametrize("is_passed", [False, True])
+def test_the_listeners_of_a_sessionmaker_run_or_are_reported(assent_node, assent_client, bank, caplog, way, is_passed):
+    def add_bonus(session, *_):
+        for account in session.dirty:
+            account.balance += 1
+
+    def credit(session):
+        session.get(Account, bank.account).balance += 25
+
+    async def credit_async():
+        engine = create_async_engine(bank.servers[0].url)
+        factory = async_sessionmaker(engine, sync_session_class=sessions) if is_passed else None
+        binds = {Account: ("postgresql", engine)}
+        async with assent.AsyncClient(assent_node.url) as client:
+            async with assent.sqlalchemy.begin_async(client.transaction(wait=90), binds, factory) as session:
+                await session.run_sync(credit)
+        await engine.dispose()
+
+    sessions = orm.sessionmaker(engine := sqlalchemy.create_engine(bank.servers[0].url))
+    sqlalchemy.event.listen(sessions, "before_flush", add_bonus)
+    try:
+        with stacks.expect_report("" if is_passed else "logged", "add_bonus of before_flush", caplog):
+            if way == "begin":
+                with assent.sqlalchemy.begin(assent_client.transaction(wait=90), {Account: ("postgresql", engine)},
+                                             factory=sessions if is_passed else None) as session:
+                    credit(session)
+            elif way == "step":
+                assent.Steps(sessions if is_passed else engine).saga_step(compensate=credit, require_transaction=False)(credit)()
+            else:
+                asyncio.run(credit_async())
+    finally:
+        sqlalchemy.event.remove(sessions, "before_flush", add_bonus)
+        engine.dispose()
+    assert bank.servers[0].balance(bank.account) == 125 + is_passed
 
 
 @pytest.mark.parametrize("layer", [stacks.Session, stacks.Django])

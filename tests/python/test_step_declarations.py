@@ -163,7 +163,7 @@ class Row(typing.TypedDict):
 
 ID, NOW = uuid.uuid4(), datetime.datetime.now(datetime.UTC)
 BERLIN = NOW.astimezone(zoneinfo.ZoneInfo("Europe/Berlin"))
-FAITHFUL = [(BERLIN, datetime.datetime),
+FAITHFUL = [(BERLIN, datetime.datetime), (datetime.timedelta(days=-3, microseconds=1), datetime.timedelta),
             (Patch(), Patch), (Patch(orders={"a": [Order(Price=1), Order(Price=1, extra=None)]}), Patch),
             (None, int | None), (True, bool), (2**80, int), (0.1, float), (1e300, float), (5, float), ("é\"\\😀", str),
             (Decimal("19.90"), Decimal), (ID, uuid.UUID), (NOW, datetime.datetime), (NOW.date(), datetime.date),
@@ -173,6 +173,7 @@ FAITHFUL = [(BERLIN, datetime.datetime),
             ({"a": [1, 1.0, None]}, typing.Any), (ID, typing.NewType("Id", uuid.UUID))]
 CHANGING = [(Decimal(1), typing.Any), (ID, str), ("1", int), (True, int), (1.5, int), (19.9, Decimal), (None, int),
             ({1: 2}, dict), (float("nan"), float), ("\ud800", str), (NOW, datetime.date), (Colour.RED, str), (b"a", bytes),
+            (datetime.timedelta(1), typing.Any),
             (object(), typing.Any), (Private(), Private), (Patch(due=BERLIN), Patch),
             (stacks.Account(id="a"), stacks.Account), (Order(Price=1, extra=ID), Order), (SecretOrder(card="1"), SecretOrder),
             (Line(19.9), Line), (Decimal(1), str | Decimal), ([ID], list), (iter([1]), typing.Iterable[int]), (Point(1), tuple)]

@@ -25,8 +25,8 @@ import pytest
 import servers
 import sqlalchemy
 import stacks
-from django.db import connections, transaction
-from django.utils import timezone
+from django.db import connections, models, transaction
+from django.utils import timezone, translation
 from processes import until
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
@@ -368,19 +368,20 @@ def test_a_failed_compensation_is_visible_and_retried(shop, client, monkeypatch)
 
 
 @for_kinds(["wsgi-psycopg-postgresql"])
-def test_a_callback_has_the_time_zone_and_rounding_of_its_step(shop, client):
+def test_a_callback_has_the_locale_and_rounding_of_its_step(shop, client):
     async def call_in_zones():
-        for zone in "Asia/Tokyo", timezone.get_fixed_timezone(90):
-            with timezone.override(zone), decimal.localcontext(rounding=decimal.ROUND_HALF_UP):
+        for zone, language in ("Asia/Tokyo", "de"), (timezone.get_fixed_timezone(90), "en-us"):
+            with timezone.override(zone), translation.override(language), decimal.localcontext(rounding=decimal.ROUND_HALF_UP):
                 await shop.call(shop.saga, 10)
 
     seen = []
-    shop.inside["undo"] = lambda _: seen.append(f"{timezone.get_current_timezone()} {decimal.Decimal('2.5'):.0f}")
+    shop.inside["undo"] = lambda _: seen.append(
+        f"{timezone.get_current_timezone()} {translation.get_language()} {decimal.Decimal('2.5'):.0f}")
     with pytest.raises(KeyError), client.transaction() as tx:
         shop.send(call_in_zones)
         raise KeyError
     shop.check(tx, "ROLLED_BACK", 100)
-    assert sorted(seen) == ["Asia/Tokyo 3", "UTC+01:30 3"]
+    assert sorted(seen) == ["Asia/Tokyo de 3", "UTC+01:30 en-us 3"]
 
 
 @for_kinds(["fastapi-sqlite3-sqlite", "wsgi-psycopg-postgresql"])
@@ -758,6 +759,45 @@ def test_a_callback_loses_no_update_and_a_step_reports_one(shop, client, caplog,
             raise KeyError
         shop.check(tx, "ROLLED_BACK", 105 if rival == "other" else 100)
     assert runs == [10, -10] + [-10] * (rival != "none")
+
+
+class Car(stacks.Base):
+    __tablename__ = "car"
+    id: orm.Mapped[str] = orm.mapped_column(primary_key=True)
+    specs = orm.mapped_column(sqlalchemy.JSON)
+
+
+class DjangoCar(models.Model):
+    id = models.CharField(max_length=64, primary_key=True)
+    specs = models.JSONField()
+
+    class Meta:
+        app_label, db_table = "bank", "car"
+
+
+@for_kinds(["fastapi-psycopg-postgresql", "wsgi-psycopg-postgresql"])
+@pytest.mark.parametrize("has_rival", [False, True])
+def test_a_callback_loses_no_update_of_a_json_column(shop, client, has_rival):
+    def refuel(session):
+        car = DjangoCar.objects.using("steps").get(id=shop.account) if shop.is_django else session.get(Car, shop.account)
+        if has_rival and not runs:
+            shop.server.run(f"""update car set specs = '{{"fuel": 5}}' where id = '{shop.account}'""")
+        runs.append(car.specs["fuel"])
+        if shop.is_django:
+            car.specs["fuel"] += 10
+            car.save()
+        else:
+            car.specs = {"fuel": car.specs["fuel"] + 10}
+
+    runs, shop.inside["undo"] = [], refuel
+    shop.server.run("create table if not exists car (id text primary key, specs jsonb)")
+    shop.server.run(f"""insert into car values ('{shop.account}', '{{"fuel": 0}}')""")
+    with pytest.raises(KeyError), client.transaction() as tx:
+        shop.send((shop.saga, 10))
+        raise KeyError
+    shop.check(tx, "ROLLED_BACK", 100)
+    assert runs == [0] + [5] * has_rival
+    assert shop.server.run(f"select specs from car where id = '{shop.account}'")[0][0] == {"fuel": runs[-1] + 10}
 
 
 @for_kinds(["wsgi-psycopg-postgresql"])

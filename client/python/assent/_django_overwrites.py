@@ -1,5 +1,6 @@
 """Shows Django's loads and saves to `_overwrites`.  This module replaces `Model.from_db` when it is imported."""
 
+import copy
 import functools
 from collections.abc import Collection, Sequence
 from typing import Any
@@ -9,7 +10,7 @@ from django.db.models import Model
 from django.db.models.signals import pre_save
 
 from ._local import find_overwrites
-from ._overwrites import COMPARABLE_TYPES, ROWS_MAX
+from ._overwrites import ROWS_MAX, is_comparable
 from ._scope import current
 
 load_instance = vars(Model)["from_db"].__func__
@@ -20,7 +21,10 @@ def from_db(model: Any, db: str | None, field_names: Sequence[str], values: Sequ
     if (scope := current.get()) is not None and scope.step is not None and db in connections:
         overwrites = find_overwrites(connections[db].connection)
         if overwrites is not None and len(overwrites.loaded) < ROWS_MAX:
-            loaded = dict(zip(field_names, values, strict=False))
+            loaded = {
+                name: copy.deepcopy(value) if isinstance(value, dict | list) else value
+                for name, value in zip(field_names, values, strict=False)
+            }
             overwrites.loaded[model._meta.db_table, repr(loaded.get(model._meta.pk.attname))] = loaded
     return load_instance(model, db, field_names, values, **options)
 
@@ -37,8 +41,8 @@ def check_save(sender: Any, instance: Any, using: str, update_fields: Collection
         for field in meta.concrete_fields
         if (update_fields is None or field.name in update_fields or field.attname in update_fields)
         and not field.primary_key
-        and type(loaded.get(field.attname, ...)) in COMPARABLE_TYPES
-        and type(values.get(field.attname, ...)) in COMPARABLE_TYPES  # and so not an expression
+        and is_comparable(loaded.get(field.attname, ...))
+        and is_comparable(values.get(field.attname, ...))
     ]
 
     def read_row(wrapper: Any, locks: bool) -> Sequence[object] | None:

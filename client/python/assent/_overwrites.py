@@ -6,6 +6,7 @@ repeated with that row locked from the start.  A step cannot be repeated, so it 
 
 import datetime
 import decimal
+import enum
 import re
 import uuid
 from collections.abc import Callable, Mapping, Sequence
@@ -20,7 +21,7 @@ RowKey = tuple[str, object]  # a table and a primary key
 # Takes the framework's connection and whether to lock.  Returns the row's values, or None.
 Reader = Callable[[Any, bool], Sequence[object] | None]
 
-COMPARABLE_TYPES = {type(None), bool, int, float, str, decimal.Decimal, datetime.date, uuid.UUID}
+COMPARABLE_TYPES = {type(None), bool, int, float, str, dict, list, decimal.Decimal, datetime.date, uuid.UUID}
 ROWS_MAX = 10_000
 UNSUPPORTED = "0A000"
 LOST = (
@@ -29,6 +30,11 @@ LOST = (
 )
 
 unlockable: set[str] = set()  # views that PostgreSQL cannot lock
+
+
+def is_comparable(value: object) -> bool:
+    """Not an expression, and not a timestamp, which every writer may set."""
+    return type(value) in COMPARABLE_TYPES or isinstance(value, enum.Enum | datetime.timedelta)
 
 
 class StaleRows(Error):

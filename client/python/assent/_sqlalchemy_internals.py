@@ -3,6 +3,7 @@
 import contextlib
 import functools
 import inspect
+import weakref
 from collections.abc import Callable, Iterator
 from typing import Any, cast
 
@@ -10,7 +11,11 @@ import sqlalchemy
 from sqlalchemy import Connection, Engine, Pool, QueuePool
 from sqlalchemy.orm import InstanceState, Session, SessionTransaction
 
+from ._scope import warn_once
+
 Connect = Callable[[Any, Any], Connection]  # takes an engine or connection, and execution options
+
+checked_engines: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
 def intercept_connect(transaction: SessionTransaction, connect: Callable[[Connect, Any, Any], Connection]) -> None:
@@ -123,6 +128,25 @@ def mute_after_commit(session: Session) -> Iterator[None]:
         dispatch.after_commit = listeners
 
 
+def list_factory_listeners() -> list[str]:
+    """Those that only a subclass of `Session` has.  Each `sessionmaker` makes one."""
+    dispatch: Any = Session.dispatch
+    return sorted(
+        f"{getattr(listener, '__name__', 'a listener')} of {name}"
+        for name in dispatch._event_names
+        for classes in [dict(getattr(dispatch, name)._clslevel)]
+        for listener in {one for each in classes.values() for one in each if one not in classes.get(Session, ())}
+    )
+
+
+def check_factories(engine: object, remedy: str) -> None:
+    """Before a plain session is opened.  The engine of a `sessionmaker` cannot be found from its class."""
+    if engine not in checked_engines:
+        checked_engines.add(engine)
+        if listeners := list_factory_listeners():
+            warn_once(f"a sessionmaker has listeners that assent's session lacks ({', '.join(listeners)}): {remedy}")
+
+
 def check_methods() -> None:
     for owner, name, count in (
         (SessionTransaction, "_connection_for_bind", 3),
@@ -142,6 +166,7 @@ def check_methods() -> None:
 
 def check_listeners() -> None:
     """Without a commit, which the application's listeners on all sessions would see."""
+    list_factory_listeners()
     session = Session()
     with mute_after_commit(session):
         sqlalchemy.event.listen(session, "after_commit", check_methods)

@@ -7,7 +7,7 @@ from sqlalchemy import Connection, event, inspect, select
 from sqlalchemy.orm import Mapper
 
 from ._local import find_overwrites
-from ._overwrites import COMPARABLE_TYPES, RowKey
+from ._overwrites import RowKey, is_comparable
 
 
 def identify_row(mapper: Any, instance: object) -> RowKey:
@@ -30,7 +30,7 @@ def check_update(mapper: Any, connection: Connection, instance: object) -> None:
         attribute.columns[0]: history.deleted[0]
         for attribute in mapper.column_attrs
         if (history := state.attrs[attribute.key].history).deleted
-        and all(type(value) in COMPARABLE_TYPES for value in (*history.deleted, *history.added))
+        and all(map(is_comparable, (*history.deleted, *history.added)))
     }
     if not loaded or not overwrites.needs_check(key := identify_row(mapper, instance)):
         return

@@ -4,7 +4,7 @@ import contextlib
 import datetime
 import decimal
 import os
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Iterator, Mapping
 from typing import Any
 
 from . import _values
@@ -16,6 +16,7 @@ from ._scope import background, install_hooks, install_sqlalchemy_hooks
 
 MISSING_TABLE = ("42P01", 1146)
 LOCAL_TIME = "localTime"
+LANGUAGE = "language"
 DECIMAL = "decimalContext"
 
 
@@ -26,24 +27,32 @@ class DjangoAlias:
         self.alias = alias
 
 
-def store_timezone(database: object) -> dict[str, str]:
-    """The member of a step's payload with Django's current time zone, on which `localdate()` and lookups depend."""
+def store_locale(database: object) -> dict[str, str | None]:
+    """The members of a step's payload with Django's time zone and language, on which dates and texts depend."""
+    members = {}
     if isinstance(database, DjangoAlias):
-        from django.utils import timezone
+        from django.conf import settings
+        from django.utils import timezone, translation
 
         with contextlib.suppress(TypeError, LookupError):  # TIME_ZONE is None, or unknown
-            return {LOCAL_TIME: _values.dump(datetime.datetime.now(timezone.get_current_timezone()))}
-    return {}
+            members[LOCAL_TIME] = _values.dump(datetime.datetime.now(timezone.get_current_timezone()))
+        if (language := translation.get_language()) != settings.LANGUAGE_CODE:
+            members[LANGUAGE] = language
+    return members
 
 
-def restore_timezone(database: object, payload: Mapping[str, Any]) -> contextlib.AbstractContextManager[object]:
-    if not isinstance(database, DjangoAlias) or LOCAL_TIME not in payload:
-        return contextlib.nullcontext()
-    from django.utils import timezone
+@contextlib.contextmanager
+def restore_locale(database: object, payload: Mapping[str, Any]) -> Iterator[None]:
+    with contextlib.ExitStack() as stack:
+        if isinstance(database, DjangoAlias):
+            from django.conf import settings
+            from django.utils import timezone, translation
 
-    override: contextlib.AbstractContextManager[object]
-    override = timezone.override(_values.load(payload[LOCAL_TIME], datetime.datetime).tzinfo)
-    return override
+            if LOCAL_TIME in payload:
+                stack.enter_context(timezone.override(_values.load(payload[LOCAL_TIME], datetime.datetime).tzinfo))
+            if (language := payload.get(LANGUAGE, settings.LANGUAGE_CODE)) != translation.get_language():
+                stack.enter_context(translation.override(language))
+        yield
 
 
 def store_rounding() -> dict[str, dict[str, Any]]:
@@ -85,6 +94,10 @@ def is_missing_table(error: Exception) -> bool:
 def open_session(database: Any) -> Any:
     """The application may read the objects that a step has returned, although their session is closed."""
     names = list_class_names(database)
+    if names & {"Engine", "AsyncEngine"}:
+        from ._sqlalchemy_internals import check_factories
+
+        check_factories(database, "pass the sessionmaker to Steps instead of the engine")
     if "AsyncEngine" in names:
         from sqlalchemy.ext.asyncio import AsyncSession
 

@@ -48,10 +48,10 @@ from ._step_databases import (
     is_missing_table,
     name_database,
     open_handle,
+    restore_locale,
     restore_rounding,
-    restore_timezone,
+    store_locale,
     store_rounding,
-    store_timezone,
 )
 from ._transaction import BaseTransaction
 
@@ -125,7 +125,7 @@ class Execution:
         self._payload: dict[str, Any] = {
             "arguments": declaration.store_arguments(arguments),
             "context": steps._store_context(declaration),
-            **store_timezone(declaration.database),
+            **store_locale(declaration.database),
             **store_rounding(),
         }
         self._arguments = arguments
@@ -509,10 +509,10 @@ class Steps:
             stored |= {RESULT: kept["value"]} if kept is not None else {}
         except (ValueError, LookupError, TypeError) as error:
             raise Error("INVALID", f"the payload is not that of a call of the step {declaration.name}") from error
-        zone = restore_timezone(declaration.database, payload)
+        locale = restore_locale(declaration.database, payload)
         scope = StepScope(None, call)
         scope.refuses_all, overwrites = self._refuses_all, Overwrites(is_callback=True)
-        with self._restore_context(context), zone, restore_rounding(payload), enter_scope(scope):
+        with self._restore_context(context), locale, restore_rounding(payload), enter_scope(scope):
             async with (
                 open_handle(declaration.database, payload) as handle,
                 self._guard(declaration, handle, call, deadline, None, overwrites.check, overwrites) as work,

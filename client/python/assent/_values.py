@@ -110,6 +110,8 @@ def dump(value: Any) -> Any:
         return str(value)
     if isinstance(value, TIMES):
         return value.isoformat() + (f"[{zone}]" if (zone := name_zone(value)) else "")
+    if isinstance(value, datetime.timedelta):
+        return {"days": value.days, "seconds": value.seconds, "microseconds": value.microseconds}
     if isinstance(value, collections.abc.Mapping):
         return {str(dump(key)): dump(member) for key, member in value.items()}
     if isinstance(value, list | tuple | set | frozenset):
@@ -118,7 +120,7 @@ def dump(value: Any) -> Any:
         return dump(list_fields(value))
     if hasattr(value, "model_dump_json") and not isinstance(value, type):  # pydantic
         return dump_model(value)
-    raise Mismatch(f"{describe_type(type(value))} has no form in JSON: use its id, a dataclass or a pydantic model")
+    raise Mismatch(f"{describe_type(type(value))} has no form in JSON: pass its id or parts, or use a dataclass")
 
 
 def load(data: Any, kind: Any) -> Any:
@@ -168,6 +170,8 @@ def _load(data: Any, kind: Any) -> Any:
         if hasattr(kind, "_fields"):  # NamedTuple
             return kind(**load_fields(dict(zip(kind._fields, data, strict=True)), kind))
     elif isinstance(data, dict):
+        if kind is datetime.timedelta:
+            return datetime.timedelta(**data)
         if origin in MAPPINGS:
             keys, values = members or (Any, Any)
             return {load(int(key) if keys is int else key, keys): load(one, values) for key, one in data.items()}
@@ -219,5 +223,7 @@ def store(value: Any, kinds: collections.abc.Iterable[Any]) -> Any:
             given, found = describe_type(type(value)), describe_type(type(loaded))
             change = f"as {found}" if given != found else "with other members or types"
             remedy = "pass its id" if hasattr(value, "_sa_instance_state") else "declare its exact type"
+            if given == found and hasattr(value, "model_dump_json"):
+                remedy = "check its validators, its excluded and private fields, and the zones of its times"
             raise Mismatch(f"this {given} would come back {change}: {remedy}")
     return data

@@ -1,7 +1,7 @@
 """An ORM session whose work in several databases is one XA or AT transaction."""
 
 import contextlib
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from sqlalchemy import Engine
@@ -10,7 +10,7 @@ from sqlalchemy.orm import Session
 from . import AsyncTransaction, Transaction
 from ._errors import wrap_hook_errors
 from ._scope import log
-from ._sqlalchemy_internals import call_after_commit, has_after_commit, mute_after_commit
+from ._sqlalchemy_internals import call_after_commit, check_factories, has_after_commit, mute_after_commit
 from ._transaction import BaseTransaction
 
 if TYPE_CHECKING:  # the import needs greenlet
@@ -26,6 +26,12 @@ def _list_engines(binds: Mapping[Any, tuple[str, E]]) -> list[tuple[str, E]]:
     return sorted(dict.fromkeys(binds.values()), key=lambda bind: bind[0])
 
 
+def _choose_factory(factory: E | None, default: E, binds: Mapping[Any, tuple[str, object]]) -> E:
+    for _, engine in binds.values() if factory is None else ():
+        check_factories(engine, "pass it to assent.sqlalchemy.begin() as `factory`")
+    return factory or default
+
+
 def _run_hooks(session: Session, tx: BaseTransaction) -> None:
     if tx._has_committed():
         with wrap_hook_errors():
@@ -36,13 +42,17 @@ def _run_hooks(session: Session, tx: BaseTransaction) -> None:
 
 @contextlib.contextmanager
 def begin(
-    transaction: contextlib.AbstractContextManager[Transaction], binds: Mapping[Any, tuple[str, Engine]], **options: Any
+    transaction: contextlib.AbstractContextManager[Transaction],
+    binds: Mapping[Any, tuple[str, Engine]],
+    factory: Callable[..., Session] | None = None,
+    **options: Any,
 ) -> Iterator[Session]:
     """Enter `transaction` and yield a session, which is flushed at the end of the block.
 
-    `binds` maps classes, declarative bases or tables to a resource and its engine.  `options` go to the session,
-    whose `info["assent"]` is the transaction.  Its `commit()` and `rollback()` act on savepoints, and its
-    `after_commit` listeners run once the transaction has committed.
+    `binds` maps classes, declarative bases or tables to a resource and its engine.  `factory` is your `sessionmaker`,
+    whose own engine is not used.  `options` go to the session, whose `info["assent"]` is the transaction.  Its
+    `commit()` and `rollback()` act on savepoints, and its `after_commit` listeners run once the transaction has
+    committed.
     """
     with contextlib.ExitStack() as stack:
         connections = {bind: stack.enter_context(bind[1].connect()) for bind in _list_engines(binds)}
@@ -50,8 +60,9 @@ def begin(
         for (resource, _), connection in connections.items():
             tx.join(resource, connection)
         bound: dict[Any, Any] = {key: connections[bind] for key, bind in binds.items()}
-        options = {"expire_on_commit": False} | options
-        with Session(binds=bound, join_transaction_mode="create_savepoint", **options) as session:
+        options = {"bind": None, "expire_on_commit": False} | options
+        open_session: Callable[..., Session] = _choose_factory(factory, Session, binds)
+        with open_session(binds=bound, join_transaction_mode="create_savepoint", **options) as session:
             session.info["assent"] = tx
             with mute_after_commit(session):
                 yield session
@@ -63,6 +74,7 @@ def begin(
 async def begin_async(
     transaction: contextlib.AbstractAsyncContextManager[AsyncTransaction],
     binds: Mapping[Any, tuple[str, "AsyncEngine"]],
+    factory: Callable[..., "AsyncSession"] | None = None,
     **options: Any,
 ) -> AsyncIterator["AsyncSession"]:
     """`begin()` for asyncio."""
@@ -74,8 +86,9 @@ async def begin_async(
         for (resource, _), connection in connections.items():
             await tx.join(resource, connection)
         bound: dict[Any, Any] = {key: connections[bind] for key, bind in binds.items()}
-        options = {"expire_on_commit": False} | options
-        async with AsyncSession(binds=bound, join_transaction_mode="create_savepoint", **options) as session:
+        options = {"bind": None, "expire_on_commit": False} | options
+        open_session: Callable[..., AsyncSession] = _choose_factory(factory, AsyncSession, binds)
+        async with open_session(binds=bound, join_transaction_mode="create_savepoint", **options) as session:
             session.info["assent"] = tx
             with mute_after_commit(session.sync_session):
                 yield session
