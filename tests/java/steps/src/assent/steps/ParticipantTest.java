@@ -150,6 +150,13 @@ class ParticipantTest {
             return "status " + status;
         }
 
+        @PostMapping("/action/dropsStatus/{id}")
+        void dropStatus(HttpServletRequest request) throws Exception {
+            Guard.unsigned(jdbc.getDataSource()).handle("POST", "/", request::getHeader, null, (connection, call) -> {
+                throw new Guard.Refusal("no funds");
+            });
+        }
+
         @ExceptionHandler
         String describeFailure(Exception e) {
             return Service.describe(e);
@@ -188,7 +195,8 @@ class ParticipantTest {
         try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Participant.class).properties(pool)
                 .properties("assent.nodes=" + Service.NODES, "server.port=" + port, "server.shutdown=immediate",
                         "spring.datasource.url=" + POSTGRESQL, "assent.strict=" + strict,
-                        list == null ? "assent.intended=" : "assent." + list + "=separate-writes,empty-actions").run()) {
+                        list == null ? "assent.intended=" : "assent." + list + "=separate-writes,empty-actions,failed-requests")
+                .run()) {
             if (jta) {
                 checkRoutesWithoutTransaction(port);
             }
@@ -198,6 +206,10 @@ class ParticipantTest {
                 check(port, situation, doubtful && refuses, doubtful && !refuses);
             }
             checkFailedCallback(port);
+            List<String> warnings = collectWarnings("assent.spring", "This may be", () -> assertEquals(
+                    "refused".equals(list) ? 409 : 200, send(port, "x" + port, "action", "dropsStatus", 0).statusCode()));
+            assertEquals(list == null ? List.of(true) : List.of(),
+                    warnings.stream().map(each -> each.contains("has returned 409")).toList());
         }
     }
 
@@ -261,8 +273,12 @@ class ParticipantTest {
     }
 
     private static String call(int port, String xid, String op, String path, int account) throws Exception {
+        return send(port, xid, op, path, account).body();
+    }
+
+    private static HttpResponse<String> send(int port, String xid, String op, String path, int account) throws Exception {
         return HTTP.send(HttpRequest.newBuilder(URI.create("http://127.0.0.1:" + port + "/" + op + "/" + path + "/" + account))
                 .headers("Assent-Xid", xid, "Assent-Branch", "b", "Assent-Op", op).POST(HttpRequest.BodyPublishers.noBody())
-                .build(), HttpResponse.BodyHandlers.ofString()).body();
+                .build(), HttpResponse.BodyHandlers.ofString());
     }
 }

@@ -1,6 +1,7 @@
 package assent.client;
 
 import assent.client.internal.CallThreads;
+import assent.client.internal.HandlerWatch;
 import assent.client.internal.OwnSql;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
@@ -97,6 +98,13 @@ public final class Guard {
      * @throws SQLException respond 500, as to any other exception; the cluster then repeats the call
      */
     public int handle(String method, String target, UnaryOperator<String> headers, byte[] body, Effect effect)
+            throws SQLException {
+        int status = handleCall(method, target, headers, body, effect);
+        HandlerWatch.CURRENT.get().noteStatus(status);
+        return status;
+    }
+
+    private int handleCall(String method, String target, UnaryOperator<String> headers, byte[] body, Effect effect)
             throws SQLException {
         if (!keys.isEmpty() && keys.stream().noneMatch(key -> isSigned(key, method, target, headers, body))) {
             LOG.log(Level.WARNING, "Rejected a call whose Assent-Signature is missing, wrong or expired");

@@ -20,7 +20,7 @@ public enum DoubtfulWork {
     REFUSED_COMMITS,
     /** A guarded action or try uses the database, but changes no row, or a write of a step changes none. */
     EMPTY_ACTIONS,
-    /** A joined request responds with success after an exception, or without the change for which it needs a transaction. */
+    /** A request reports success after an exception or the guard's refusal, or without the change that needs a transaction. */
     FAILED_REQUESTS,
     /** A transactional method has changed data and ends with an exception for which Spring does not roll back. */
     CHECKED_EXCEPTIONS,

@@ -106,6 +106,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         private boolean isAsking;
         private boolean mayHaveWritten;
         private Runnable flush;
+        private int guardStatus = 200;
 
         Handler(String route, String op) {
             this.hasRoute = route != null;
@@ -160,6 +161,26 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         public void leaveGuard() {
             openGuards--;
             hasLeftGuard = true;
+        }
+
+        @Override
+        public void noteStatus(int status) {
+            guardStatus = status;
+        }
+
+        /** A handler may mean to go on without a refused action, or report the refusal in its body. */
+        @Override
+        public int checkStatus(int status, boolean canChange) {
+            if (guardStatus == 200 || status / 100 != 2 || status == 202) {
+                return status;
+            }
+            String reason = "the handler of " + name + " responds with success, although the guard has not run the " + op
+                    + " and has returned " + guardStatus + ". Respond with the status that Guard.handle returns";
+            if (canChange && doubts.refuses(DoubtfulWork.FAILED_REQUESTS, Refusal.IF_LISTED)) {
+                return guardStatus;
+            }
+            doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.IF_LISTED, reason);
+            return status;
         }
 
         @Override

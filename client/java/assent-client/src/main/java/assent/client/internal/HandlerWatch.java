@@ -21,4 +21,13 @@ public interface HandlerWatch {
 
     default void leaveGuard() {
     }
+
+    /** {@code Guard.handle} returns it. */
+    default void noteStatus(int status) {
+    }
+
+    /** The handler has returned with this status. Returns the one to respond with, which differs only if {@code canChange}. */
+    default int checkStatus(int status, boolean canChange) {
+        return status;
+    }
 }

@@ -39,7 +39,13 @@ public final class DoubtPolicy {
     public void report(DoubtfulWork kind, Refusal refusal, String reason) {
         if (refuses(kind, refusal)) {
             throw new AssentException("CONFLICT", kind.explain(reason), null);
-        } else if (!intended.contains(kind) && warned.add(reason)) {
+        }
+        warn(kind, refusal, reason);
+    }
+
+    /** For work that it is too late to refuse. */
+    public void warn(DoubtfulWork kind, Refusal refusal, String reason) {
+        if (!intended.contains(kind) && warned.add(reason)) {
             log.log(Level.WARNING, "This may be a mistake, which " + (refusal == Refusal.BY_ALL ? "assent.strict=all"
                     : "assent.refused=" + kind.formatName()) + " refuses: {0}", kind.explain(reason));
         }

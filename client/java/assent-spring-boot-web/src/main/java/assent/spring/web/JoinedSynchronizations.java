@@ -146,7 +146,8 @@ public final class JoinedSynchronizations implements AutoCloseable {
         for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
             if (hooks.needsCommit(each)) {
                 throw new JoinException(500, "cannot vote for the commit: a joined request commits after its response, and so "
-                        + "cannot run the after-commit callback " + each.getClass().getName(), null);
+                        + "cannot run the after-commit callback " + each.getClass().getName() + ", such as a "
+                        + "@TransactionalEventListener. Use its phase BEFORE_COMMIT, the outbox or a declared step", null);
             }
             try {
                 if (hooks.needsOutcome(each)) {

@@ -34,12 +34,22 @@ final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
         }
     }
 
+    static void checkStatus(HttpServletResponse response) {
+        int status = HandlerWatch.CURRENT.get().checkStatus(response.getStatus(), !response.isCommitted());
+        if (status != response.getStatus()) {
+            response.setStatus(status);
+        }
+    }
+
     @Override
     protected void doFilterInternal(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
             throws ServletException, IOException {
         watchCall(request, null);
         try {
             chain.doFilter(request, response);
+            if (!request.isAsyncStarted()) {
+                checkStatus(response);
+            }
         } finally {
             HandlerWatch.CURRENT.remove();
         }

@@ -31,6 +31,9 @@ final class ParticipantInterceptor implements WebMvcConfigurer, AsyncHandlerInte
 
     @Override
     public void postHandle(HttpServletRequest request, HttpServletResponse response, Object handler, ModelAndView view) {
+        if (view == null) { // otherwise the status is not known yet
+            ParticipantFilter.checkStatus(response);
+        }
         HandlerWatch.CURRENT.remove();
     }
 
