@@ -458,6 +458,27 @@ def test_a_successful_action_without_a_write_is_reported(participant, caplog):
             assert participant.call(plan, "compensate") == 200
 
 
+@pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient", "fastapi-session-asyncpg"])
+@pytest.mark.parametrize("has_rival", [False, True])
+def test_a_compensation_loses_no_update(participant, has_rival):
+    async def refund(participant, handle, open_block):
+        async with open_block():
+            row = DjangoAccount.objects.using(handle).get(id=participant.account) if handle == "bank" else await resolve(
+                handle.get(Account, participant.account))
+            if rivals:
+                participant.server.run(rivals.pop())
+            row.balance -= 10
+            if handle == "bank":
+                row.save()
+        return 200, {}
+
+    participant.begin()
+    rivals = [f"update account set balance = balance + 5 where id = '{participant.account}'"] * has_rival
+    assert participant.call(respond_inside(200)) == 200
+    assert [participant.call(refund, "compensate") for _ in range(1 + has_rival)] == [500] * has_rival + [200]
+    assert participant.read_stored() == 100 + 5 * has_rival
+
+
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "flask-session-pymysql"])
 def test_a_failed_hook_is_reported(participant, caplog):
     def fail(*_):

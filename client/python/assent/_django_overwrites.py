@@ -18,7 +18,7 @@ load_instance = vars(Model)["from_db"].__func__
 
 @functools.wraps(load_instance)
 def from_db(model: Any, db: str | None, field_names: Sequence[str], values: Sequence[object], **options: Any) -> Any:
-    if (scope := current.get()) is not None and scope.step is not None and db in connections:
+    if current.get() is not None and db in connections:
         overwrites = find_overwrites(connections[db].connection)
         if overwrites is not None and len(overwrites.loaded) < ROWS_MAX:
             loaded = {
@@ -30,7 +30,7 @@ def from_db(model: Any, db: str | None, field_names: Sequence[str], values: Sequ
 
 
 def check_save(sender: Any, instance: Any, using: str, update_fields: Collection[str] | None, **_: object) -> None:
-    if (scope := current.get()) is None or scope.step is None:
+    if current.get() is None:
         return
     overwrites, meta, values = find_overwrites(connections[using].connection), sender._meta, vars(instance)
     if overwrites is None or (primary_key := values.get(meta.pk.attname)) is None:

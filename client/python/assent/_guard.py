@@ -13,6 +13,7 @@ from ._database import ENDED, GUARD_TABLE, check_table_name
 from ._errors import Error, Refused
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
 from ._local import Local, is_connector, open_local
+from ._overwrites import Overwrites, Reader, RowKey, StaleRows
 from ._rows import FIRST_STATES, TRIED, Rows
 from ._savepoints import Markers, NoWrite, check_losses, explain_no_write, has_only_counted_writes, has_work
 from ._scope import (
@@ -88,6 +89,8 @@ FAILED_HOOK = (
 contradicted: dict[tuple[str, str, str], None] = {}
 # The operations to which a handler has responded with ONGOING.  Only for these is it worth counting the writes.
 ongoing: set[str] = set()
+# By xid and branch, the rows that a callback has nearly overwritten, which its repetition in this process locks.
+stale_rows: dict[tuple[str, str], dict[RowKey, Reader]] = {}
 
 
 @contextlib.asynccontextmanager
@@ -232,8 +235,9 @@ class GuardedBlock:
                 await local.database.begin_discarding()
             try:
                 with scope:
-                    yield reported
-                    await local.flush()
+                    async with self._watch_overwrites() if verdict == "RUN" else contextlib.nullcontext():
+                        yield reported
+                        await local.flush()
                     await scope.check_servers()
             except BaseException as error:
                 self._may_have_escaped = local.is_autocommitting()
@@ -261,6 +265,24 @@ class GuardedBlock:
                 await self._await_response(handler)
             else:
                 self._report_idleness()
+
+    @contextlib.asynccontextmanager
+    async def _watch_overwrites(self) -> AsyncIterator[None]:
+        """A callback fails rather than lose an update, and the cluster repeats it."""
+        local, key = self._local, (self._call.xid, self._call.branch)
+        if not self.is_delivered or self._call.op not in ("compensate", "cancel", "confirm"):
+            yield
+            return
+        local.watch_overwrites(overwrites := Overwrites(is_callback=True))
+        await overwrites.lock_rows(local, locked := stale_rows.pop(key, {}))
+        yield
+        try:
+            await overwrites.check()
+        except StaleRows as stale:
+            if len(stale_rows) >= CONTRADICTED_MAX:  # other processes have got their repetitions
+                stale_rows.clear()
+            stale_rows[key] = {**locked, **stale.readers}
+            raise
 
     async def _judge_no_write(self, scope: Block, cause: NoWrite, is_hidden: bool, handler: Handler | None) -> None:
         """No statement has reported a write that remains.  With `is_hidden`, a query may have made one."""

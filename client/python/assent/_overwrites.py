@@ -7,15 +7,19 @@ repeated with that row locked from the start.  A step cannot be repeated, so it 
 import datetime
 import decimal
 import enum
+import functools
 import re
 import uuid
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ._errors import Error
 from ._foreign import read_error_code
 from ._scope import warn_once
 from ._unseen_writes import LOCKING_READ
+
+if TYPE_CHECKING:
+    from ._local import Local
 
 RowKey = tuple[str, object]  # a table and a primary key
 # Takes the framework's connection and whether to lock.  Returns the row's values, or None.
@@ -73,6 +77,11 @@ class Overwrites:
             raise
         finally:
             self._is_reading = False
+
+    async def lock_rows(self, local: "Local", readers: Mapping[RowKey, Reader]) -> None:
+        """Call it before a repeated callback reads the rows that were stale."""
+        for key, reader in sorted(readers.items(), key=str):
+            await local.call_framework(functools.partial(self.read_row, local.owner, key, reader))
 
     def compare(self, connection: object, key: RowKey, loaded: Sequence[object], reader: Reader) -> None:
         """An update is about to replace the values `loaded`."""

@@ -12,7 +12,7 @@ from ._blocking import is_blocking, resolve, shield
 from ._database import list_classes
 from ._foreign import read_error_code
 from ._local import open_owned
-from ._scope import background, install_hooks, install_sqlalchemy_hooks
+from ._scope import background, install_sqlalchemy_hooks
 
 MISSING_TABLE = ("42P01", 1146)
 LOCAL_TIME = "localTime"
@@ -72,8 +72,8 @@ def list_class_names(value: object) -> set[str]:
 
 def check_database(database: object, name: str, is_async: bool) -> None:
     names = list_class_names(database)
-    if not isinstance(database, DjangoAlias) and install_sqlalchemy_hooks():
-        install_hooks("._sqlalchemy_overwrites")  # now, because a listener cannot be added while another thread flushes
+    if not isinstance(database, DjangoAlias):
+        install_sqlalchemy_hooks()  # now, because a listener cannot be added while another thread flushes
     if isinstance(database, DjangoAlias):
         if is_async:
             raise TypeError(f"{name} must be synchronous, as Django's transactions are: call it with sync_to_async()")

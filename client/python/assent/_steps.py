@@ -528,9 +528,7 @@ class Steps:
                 if lost:
                     warn_once(OTHER_SCHEMA.format(declaration.name))
                 if declaration.runs_callback(work.verdict):
-                    for row, reader in sorted(locked.items(), key=str):
-                        lock = functools.partial(overwrites.read_row, work.local.owner, row, reader)
-                        await work.local.call_framework(lock)
+                    await overwrites.lock_rows(work.local, locked)
                     await invoke(declaration, call.op, work, stored)
                     work.function = declaration.callbacks[call.op]
         if work.verdict == "RUN":
