@@ -7,6 +7,7 @@ import concurrent.futures
 import contextlib
 import functools
 import secrets
+import threading
 
 import django.core.handlers.asgi
 import django.core.handlers.wsgi
@@ -25,7 +26,7 @@ import sqlalchemy
 import stacks
 from processes import until
 from sqlalchemy import orm
-from sqlalchemy.ext.asyncio import AsyncSession
+from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from stacks import Account, DjangoAccount, Stack, enter, resolve
 from test_frameworks import serve_asgi
 from test_guard import UNSIGNED, make_request
@@ -34,7 +35,7 @@ import assent
 import assent.django
 import assent.fastapi
 import assent.flask
-from assent import _scope
+from assent import _guard, _held_blocks, _scope
 from assent._blocking import run
 
 
@@ -460,7 +461,8 @@ def test_a_successful_action_without_a_write_is_reported(participant, caplog):
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient", "fastapi-session-asyncpg"])
 @pytest.mark.parametrize("has_rival", [False, True])
-def test_a_compensation_loses_no_update(participant, has_rival):
+@pytest.mark.parametrize("op", ["action", "compensate"])
+def test_a_repeatable_call_loses_no_update(participant, has_rival, op):
     async def refund(participant, handle, open_block):
         async with open_block():
             row = DjangoAccount.objects.using(handle).get(id=participant.account) if handle == "bank" else await resolve(
@@ -474,9 +476,64 @@ def test_a_compensation_loses_no_update(participant, has_rival):
 
     participant.begin()
     rivals = [f"update account set balance = balance + 5 where id = '{participant.account}'"] * has_rival
-    assert participant.call(respond_inside(200)) == 200
-    assert [participant.call(refund, "compensate") for _ in range(1 + has_rival)] == [500] * has_rival + [200]
-    assert participant.read_stored() == 100 + 5 * has_rival
+    assert op == "action" or participant.call(respond_inside(200)) == 200
+    assert [participant.call(refund, op) for _ in range(1 + has_rival)] == [500] * has_rival + [200]
+    assert participant.read_stored() == (90 if op == "action" else 100) + 5 * has_rival
+
+
+@pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient"])
+def test_an_advisory_lock_that_ends_before_the_commit_is_reported(participant, caplog):
+    async def plan(participant, handle, open_block):
+        async with open_block():
+            await participant.add(handle, 10)
+        django.db.connections[handle].cursor().execute(sql)
+        return 200, {}
+
+    unlock = "select pg_advisory_unlock(7)" if "psycopg" in participant.driver else "select RELEASE_LOCK('a')"
+    for sql, report in ("select 1", ""), (unlock, "logged"):
+        participant.begin()
+        with stacks.expect_report(report, "releases an advisory lock", caplog):
+            assert participant.call(plan) == 200
+
+
+@pytest.mark.parametrize("driver", ["psycopg", "asyncpg"])
+@pytest.mark.parametrize("seconds, rows, report", [(90, 1, ""), (0, 2, "logged")])
+def test_a_lock_around_a_block_protects_its_rows(postgresql, caplog, monkeypatch, driver, seconds, rows, report):
+    """The first handler responds only once the second waits for it, or has run its block."""
+    async def insert_once(request):
+        async with enter((AsyncSession if is_async else orm.Session)(engine)) as session:
+            async with enter(lock):
+                async with enter(guard.enter(session, request)):
+                    if not await resolve(session.scalar(sqlalchemy.text(f"select count(*) {of_test}"))):
+                        session.add(Account(id=prefix + secrets.token_hex(4), balance=0))
+                finished.append(request)
+            if len(finished) == 1:
+                await asyncio.to_thread(has_arrived.wait, 90) if is_async else has_arrived.wait(90)
+            has_arrived.set()
+
+    async def note_arrival(*arguments):
+        if finished and seconds:
+            threading.Timer(0.2, has_arrived.set).start()  # a block that did not wait would have run by then
+        await _held_blocks.await_held_blocks(*arguments)
+
+    def handle_blocking(request: assent.fastapi.Incoming):
+        run(insert_once(request))
+
+    async def handle_async(request: assent.fastapi.Incoming):
+        await insert_once(request)
+
+    monkeypatch.setattr(_held_blocks, "WAIT_SECONDS", seconds)
+    monkeypatch.setattr(_guard, "await_held_blocks", note_arrival)
+    is_async, prefix, finished, has_arrived = driver == "asyncpg", secrets.token_hex(8), [], threading.Event()
+    of_test, url = f"from account where id like '{prefix}%'", postgresql.url.replace("psycopg", driver)
+    engine = (create_async_engine if is_async else sqlalchemy.create_engine)(url, poolclass=sqlalchemy.NullPool)
+    guard, lock = (assent.AsyncGuard(key=None), asyncio.Lock()) if is_async else (UNSIGNED, threading.Lock())
+    (app := fastapi.FastAPI()).post("/")(handle_async if is_async else handle_blocking)
+    with stacks.expect_report(report, "slow handler", caplog), serve_asgi(app) as address:
+        with httpx.Client(trust_env=False, timeout=90) as http, concurrent.futures.ThreadPoolExecutor() as pool:
+            responses = pool.map(lambda n: http.post(address, headers=make_request("action", f"{prefix}{n}", "5").headers), "ab")
+            assert [response.status_code for response in responses] == [200, 200]
+    assert postgresql.run(f"select count(*) {of_test}")[0][0] == rows
 
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "flask-session-pymysql"])

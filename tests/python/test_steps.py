@@ -811,21 +811,21 @@ def test_a_step_that_matches_no_row_within_a_savepoint(shop, client, caplog, res
 
 
 @for_kinds(["fastapi-psycopg-postgresql", "wsgi-psycopg-postgresql"])
-def test_a_step_in_a_block_that_refuses_all(shop, client):
+def test_a_step_in_a_block_that_refuses_all(shop, client, caplog):
     def write_in_hook(_):
         transaction.on_commit(lambda: DjangoAccount.objects.using("steps").create(id=f"{shop.account}2", balance=0), "steps")
 
     shop.send()  # which starts the middleware
     rows = [(shop.saga, 0, None, "refused"), (shop.pay, 0, None, ""), (shop.saga, 1, None, "")]
-    for step, amount, hook, report in rows + [(shop.saga, 1, write_in_hook, "refused")] * shop.is_django:
+    for step, amount, hook, report in rows + [(shop.saga, 1, write_in_hook, "logged")] * shop.is_django:
         shop.reset()
         shop.inside = {"saga": hook} if hook else {}
         message = "after its step's commit" if hook else "without a write"
-        with pytest.raises(RuntimeError if hook else assent.Error, match=message) if report else contextlib.nullcontext():
+        with stacks.expect_report(report, message, caplog):
             with client.transaction(strict="all") as tx:
                 finish(shop.call(step, amount))
-        shop.check(tx, *(("ROLLED_BACK", 100) if report else ("COMMITTED", 100 + amount)))
-        assert not shop.server.run(f"select 1 from account where id = '{shop.account}2'")
+        shop.check(tx, *(("ROLLED_BACK", 100) if report == "refused" else ("COMMITTED", 100 + amount)))
+        assert bool(shop.server.run(f"select 1 from account where id = '{shop.account}2'")) == bool(hook)
 
 
 @for_kinds(["fastapi-asyncpg-postgresql", "fastapi-aiomysql-mariadb"])

@@ -25,6 +25,7 @@ from ._blocking import is_blocking, run
 from ._errors import Error
 from ._foreign import SERVERS, Server, Watch, has_written, is_insert, query
 from ._handler import current_handler
+from ._held_blocks import check_unlock
 from ._local import check_other_connection, enlisted, follow_statement
 from ._local_settings import LocalSettings
 from ._savepoints import Effect, Span, find_scope, record_effect
@@ -204,6 +205,8 @@ def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **option
 def send_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **options: Any) -> Any:
     wrapper = cursor.db
     if usage := blocks.get(wrapper):
+        if usage.held_depth is not None and current_handler.get():
+            check_unlock(next(iter(args), ""))
         usage.has_statements = True
         usage.recover(wrapper)
         may_exist = usage.is_between_transactions(wrapper) and is_insert(next(iter(args), ""))

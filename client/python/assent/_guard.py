@@ -12,6 +12,7 @@ from ._call import ID_BYTES_MAX, Call, Request, make_scoped_key, parse_call, ver
 from ._database import ENDED, GUARD_TABLE, check_table_name
 from ._errors import Error, Refused
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
+from ._held_blocks import announce_hold, await_held_blocks
 from ._local import Local, is_connector, open_local
 from ._overwrites import Overwrites, Reader, RowKey, StaleRows
 from ._rows import FIRST_STATES, TRIED, Rows
@@ -89,7 +90,7 @@ FAILED_HOOK = (
 contradicted: dict[tuple[str, str, str], None] = {}
 # The operations to which a handler has responded with ONGOING.  Only for these is it worth counting the writes.
 ongoing: set[str] = set()
-# By xid and branch, the rows that a callback has nearly overwritten, which its repetition in this process locks.
+# By xid and branch, the rows that a call has nearly overwritten, which its repetition in this process locks.
 stale_rows: dict[tuple[str, str], dict[RowKey, Reader]] = {}
 
 
@@ -181,6 +182,7 @@ class GuardedBlock:
         self._record_commit: Callable[[], None] = lambda: None
         self._note_tables: Callable[[], None] = lambda: None
         self._stack = contextlib.AsyncExitStack()  # ends the transaction
+        self._hold = contextlib.ExitStack()  # ends with the transaction, before the hooks
         self._scope: Block | None = None  # of the first call
         self._may_have_escaped = False
         self._is_strict = False
@@ -194,7 +196,9 @@ class GuardedBlock:
         """Yield the verdict.  With `handler`, its response decides the commit."""
         local, outer = self._local, current.get()
         is_joined = outer is not None and outer.is_joined
+        await await_held_blocks(local.source, handler)
         async with self._stack:
+            self._stack.enter_context(self._hold)
             self._stack.push_async_callback(self._flag_escape)
             await self._stack.enter_async_context(
                 run_transaction(local, functools.partial(self._note_commit, on_commit), self._watch_hooks)
@@ -235,7 +239,7 @@ class GuardedBlock:
                 await local.database.begin_discarding()
             try:
                 with scope:
-                    async with self._watch_overwrites() if verdict == "RUN" else contextlib.nullcontext():
+                    async with self._watch_overwrites(handler) if verdict == "RUN" else contextlib.nullcontext():
                         yield reported
                         await local.flush()
                     await scope.check_servers()
@@ -267,10 +271,13 @@ class GuardedBlock:
                 self._report_idleness()
 
     @contextlib.asynccontextmanager
-    async def _watch_overwrites(self) -> AsyncIterator[None]:
-        """A callback fails rather than lose an update, and the cluster repeats it."""
-        local, key = self._local, (self._call.xid, self._call.branch)
-        if not self.is_delivered or self._call.op not in ("compensate", "cancel", "confirm"):
+    async def _watch_overwrites(self, handler: Handler | None) -> AsyncIterator[None]:
+        """A call that the cluster repeats fails rather than lose an update.
+
+        The application can protect an action with a lock of its own, unless the commit waits for a response.
+        """
+        local, op, key = self._local, self._call.op, (self._call.xid, self._call.branch)
+        if not self.is_delivered or not (op in ("compensate", "cancel", "confirm") or (op == "action" and handler)):
             yield
             return
         local.watch_overwrites(overwrites := Overwrites(is_callback=True))
@@ -354,6 +361,7 @@ class GuardedBlock:
 
     async def _note_commit(self, on_commit: Callable[[], Awaitable[object]] | None) -> None:
         self.is_committed = True
+        self._hold.close()
         self._record_commit()
         self._note_tables()
         if on_commit is not None:
@@ -378,6 +386,7 @@ class GuardedBlock:
         can_hold = self._local.source is not None and handler.can_hold()
         if can_hold and (handler.is_declared or self._is_strict or is_left_by_return()):
             await self._local.hold()
+            self._hold.enter_context(announce_hold(self._local.source, handler))
             end = functools.partial(self._end, self._stack.pop_all(), handler)
             handler.hold(HeldBlock(self._local.source, is_blocking.get(), end, self._local.can_end_hold))
         else:

@@ -47,7 +47,7 @@ ISOLATION = "the transaction of a joined request has begun before its handler: s
 END = "_assent_end"  # of a SessionTransaction
 RESUMES = "assent.resumes"  # in Session.info: it was the library that ended its last transaction
 STILL_RUNNING = "a task is still running a statement at the end of a joined request: await the task"
-HOOKS = "a joined request cannot run after_commit listeners: it commits after its response"
+HOOKS = "a joined request commits after its response, and cannot run after_commit listeners: use the outbox or a step"
 
 
 class Turn(NamedTuple):

@@ -44,7 +44,7 @@ def is_comparable(value: object) -> bool:
 class StaleRows(Error):
     def __init__(self, readers: Mapping[RowKey, Reader]) -> None:
         tables = ", ".join(sorted({table for table, _ in readers}))
-        super().__init__("CONFLICT", f"rows of {tables} have changed since a callback loaded them without a lock")
+        super().__init__("CONFLICT", f"rows of {tables} have changed since this call loaded them without a lock")
         self.readers = readers
 
 

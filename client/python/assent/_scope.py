@@ -328,17 +328,15 @@ class StepScope(Scope):
 
     def __init__(self, outer: Scope | None, call: "Call") -> None:
         super().__init__(outer)
-        self.step, self.is_strict = call, self.refuses_all
+        self.step = call
         if outer is not None:
             self.tx, self.is_joined = outer.tx, outer.is_joined
 
     def is_watching(self) -> bool:
         return self.runs_hooks
 
-    def check_write(self, name: str) -> None:
-        warn_or_refuse(self, self.MESSAGE.format(name))
-
     def record_write(self, name: str) -> None:
+        """A refusal would leave half of the step, of which the compensation and its hooks would undo the whole."""
         warn_once(self.MESSAGE.format(name))
 
 
