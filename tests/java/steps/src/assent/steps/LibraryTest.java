@@ -80,11 +80,13 @@ import org.springframework.dao.DataAccessException;
 import org.springframework.http.HttpEntity;
 import org.springframework.http.HttpHeaders;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.scheduling.TaskScheduler;
 import org.springframework.scheduling.config.FixedRateTask;
 import org.springframework.scheduling.config.ScheduledTaskRegistrar;
 import org.springframework.transaction.UnexpectedRollbackException;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 import org.springframework.web.client.RestTemplate;
@@ -139,10 +141,10 @@ class LibraryTest {
     @Table(name = "contract")
     static class Contract {
         @Id
-        int id;
+        public int id;
         @JdbcTypeCode(SqlTypes.JSON)
-        Terms terms;
-        int used;
+        public Terms terms;
+        public int used;
     }
 
     /** Unlike the steps of {@link Shop.Stock}, it has no {@code @Transactional}. */
@@ -164,6 +166,12 @@ class LibraryTest {
 
         public void undoResult(int script, int undoScript, int result) {
             Shop.runScript(result);
+        }
+
+        @SagaStep(compensate = "undo")
+        public Contract findContract(int script, int id) {
+            Shop.runScript(script);
+            return entities.find(Contract.class, id);
         }
 
         @SagaStep(compensate = "unsort")
@@ -469,6 +477,38 @@ class LibraryTest {
         }));
         assertEquals("3 1", other.queryForObject("select terms ->> 'freeKm' || ' ' || used from contract where id = ?",
                 String.class, account));
+    }
+
+    @Test
+    void aReturnedEntityThatLosesAChangeIsReported() {
+        JdbcTemplate other = Service.connect(POSTGRESQL);
+        other.update("insert into contract values (?, '{\"freeKm\": 1}', 0)", account);
+        assertWarns(s, "Contract.terms", () -> s.run(true, () -> steps.findContract(store(write), account).terms.freeKm++));
+        for (int use : List.of(0, 1)) {
+            assertWarns(s, use == 0 ? null : "Contract.used", () -> s.run(true, () -> {
+                Contract contract = steps.findContract(store(write), account);
+                other.update("update contract set used = used + ? where id = ?", use, account);
+                contract.terms.freeKm++;
+                entities.merge(contract);
+            }));
+        }
+    }
+
+    @Test
+    void aSkippedEffectKeepsUnchangedEntitiesManaged() throws Exception {
+        JdbcTemplate other = Service.connect(POSTGRESQL);
+        other.update("insert into contract values (?, '{\"freeKm\": 1}', 0)", account);
+        Guard guard = Guard.unsigned(s.jdbc().getDataSource());
+        try (EntityManager view = unit.createEntityManager()) {
+            TransactionSynchronizationManager.bindResource(unit, new EntityManagerHolder(view));
+            Contract contract = view.find(Contract.class, account);
+            for (String id : List.of("a", "a", "b")) {
+                guard.consumeMessage("contracts", name -> id + account, (connection, call) -> contract.used++);
+            }
+        } finally {
+            TransactionSynchronizationManager.unbindResource(unit);
+        }
+        assertEquals(2, other.queryForObject("select used from contract where id = ?", Integer.class, account));
     }
 
     @Test

@@ -102,19 +102,24 @@ record StepResultChecks(Service s) {
         assertWarning("has matched no row", () -> rollBack(credit, store(() -> s.stock.add(0, 1, Way.JDBC))));
         assertWarning("after-rollback listener", () -> s.run(true,
                 () -> s.stock.runScripted(account, store(() -> s.context.publishEvent(new Shop.Receipt(1, ""))), 0)));
-        checkView(account);
+        checkView(account, true);
+        checkView(account, false);
     }
 
     private void rollBack(int script, int undoScript) throws Exception {
         Service.awaitEnd(s.run(false, () -> s.stock.delegate(script, undoScript)));
     }
 
-    private void checkView(int account) {
+    private void checkView(int account, boolean loadsFirst) {
         EntityManagerFactory unit = s.context.getBean(EntityManagerFactory.class);
         try (EntityManager view = unit.createEntityManager()) {
             TransactionSynchronizationManager.bindResource(unit, new EntityManagerHolder(view));
-            s.stock.load(account);
+            if (loadsFirst) {
+                s.stock.load(account);
+            }
             s.run(true, () -> s.stock.take(account, 10, Way.JDBC));
+            s.stock.load(account);
+            s.run(true, () -> s.jdbc().update("update account set balance = balance + 1 where id = ?", account));
             assertRefused("would overwrite", () -> s.stock.add(account, 5, Way.JPA));
         } finally {
             TransactionSynchronizationManager.unbindResource(unit);

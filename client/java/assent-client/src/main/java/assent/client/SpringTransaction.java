@@ -28,6 +28,7 @@ final class SpringTransaction {
     private static final AtomicBoolean WARNED = new AtomicBoolean();
     private static final AtomicBoolean WARNED_OF_SUBMISSION = new AtomicBoolean();
     private static final AtomicBoolean WARNED_OF_DIALECT = new AtomicBoolean();
+    private static final AtomicBoolean WARNED_OF_DISCARD = new AtomicBoolean();
     /** The guard's result is a statement about what has been committed, so it cannot wait for an enclosing transaction. */
     private static final TransactionDefinition DEFINITION =
             new DefaultTransactionDefinition(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
@@ -101,11 +102,18 @@ final class SpringTransaction {
             return;
         }
         try {
-            if (Boolean.FALSE.equals(invoke(invoke(manager, "getDelegate"), "isDirty"))) {
+            Object isDirty = invoke(invoke(manager, "getDelegate"), "isDirty");
+            if (Boolean.FALSE.equals(isDirty) || isDirty != null && GuardContext.FACTORIES.stream()
+                    .flatMap(beans -> beans.getBeanProvider(HandlerWatch.Factory.class).stream())
+                    .anyMatch(starter -> !starter.hasChangedEntities())) {
                 return;
             }
         } catch (RuntimeException e) {
             LOG.log(Level.DEBUG, "A session has changes that could not be written", e);
+        }
+        if (!WARNED_OF_DISCARD.getAndSet(true)) {
+            LOG.log(Level.WARNING, "The guard has skipped an effect, and has detached the entities of open-in-view so that no "
+                    + "earlier change is written. Later changes to them are lost too: load and change them within the effect");
         }
         invoke(manager, "clear");
     }

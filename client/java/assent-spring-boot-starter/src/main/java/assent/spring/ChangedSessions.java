@@ -10,6 +10,7 @@ import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Predicate;
 import java.util.stream.Stream;
 import org.hibernate.FlushMode;
 import org.hibernate.Hibernate;
@@ -38,7 +39,8 @@ record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Object[]> 
         List<EntityManagerHolder> holders = new ArrayList<>();
         TransactionSynchronizationManager.getResourceMap().forEach((key, resource) -> {
             if (resource instanceof EntityManagerHolder holder && !holder.isSynchronizedWithTransaction()
-                    && key instanceof EntityManagerFactoryInfo unit && EntityManagers.isJta(unit) && isChanged(holder)) {
+                    && key instanceof EntityManagerFactoryInfo unit && EntityManagers.isJta(unit)
+                    && isChanged(holder, Session::isDirty)) {
                 holders.add(holder);
             }
         });
@@ -50,13 +52,14 @@ record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Object[]> 
         return TransactionSynchronizationManager.getResourceMap().values().stream().anyMatch(each ->
                 each instanceof EntityManagerHolder holder && holder.getEntityManager().isOpen()
                 && holder.getEntityManager().getDelegate() instanceof Session session
-                && session.getHibernateFlushMode() == FlushMode.MANUAL && isChanged(holder));
+                && session.getHibernateFlushMode() == FlushMode.MANUAL && isChanged(holder, DirtyValues::hasChanges));
     }
 
     /** Whether a session of the thread has changes that are not written yet. */
     static boolean hasChanges() {
         return TransactionSynchronizationManager.getResourceMap().values().stream().anyMatch(each ->
-                each instanceof EntityManagerHolder holder && holder.getEntityManager().isOpen() && isChanged(holder));
+                each instanceof EntityManagerHolder holder && holder.getEntityManager().isOpen()
+                && isChanged(holder, DirtyValues::hasChanges));
     }
 
     /** Spring's exception for one of JPA or Hibernate, and otherwise null. */
@@ -84,9 +87,9 @@ record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Object[]> 
                 : value instanceof Map<?, ?> entries ? new HashMap<>(entries) : value;
     }
 
-    private static boolean isChanged(EntityManagerHolder holder) {
+    private static boolean isChanged(EntityManagerHolder holder, Predicate<Session> isDirty) {
         try {
-            return holder.getEntityManager().getDelegate() instanceof Session session && session.isDirty();
+            return holder.getEntityManager().getDelegate() instanceof Session session && isDirty.test(session);
         } catch (RuntimeException e) { // a change that could not be written, such as a reference to a new entity
             return true;
         }

@@ -46,11 +46,16 @@ public final class EntityManagers {
         return views;
     }
 
-    /** The providers' sessions of the thread's entity managers that may have entities. */
-    public static List<Object> listHoldingEntities() {
+    /** The providers' sessions of the thread's entity managers. */
+    public static List<Object> listSessions() {
         return TransactionSynchronizationManager.getResourceMap().values().stream()
                 .filter(each -> each instanceof EntityManagerHolder holder && holder.getEntityManager().isOpen())
-                .map(holder -> ((EntityManagerHolder) holder).getEntityManager().getDelegate())
+                .map(holder -> ((EntityManagerHolder) holder).getEntityManager().getDelegate()).toList();
+    }
+
+    /** Those that may have entities. */
+    public static List<Object> listHoldingEntities() {
+        return listSessions().stream()
                 .filter(session -> !(BootClasses.HAS_HIBERNATE && HibernateSupport.isEmpty(session))).toList();
     }
 

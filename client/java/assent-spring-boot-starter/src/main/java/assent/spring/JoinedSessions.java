@@ -2,7 +2,6 @@ package assent.spring;
 
 import assent.client.AssentException;
 import assent.jta.AssentJta;
-import assent.spring.steps.Comparison;
 import assent.spring.web.SpringInternals;
 import jakarta.persistence.EntityManagerFactory;
 import java.lang.System.Logger.Level;
@@ -17,14 +16,12 @@ import java.util.stream.IntStream;
 import org.hibernate.FlushMode;
 import org.hibernate.Hibernate;
 import org.hibernate.Session;
-import org.hibernate.bytecode.enhance.spi.LazyPropertyInitializer;
 import org.hibernate.collection.spi.PersistentCollection;
 import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.EntityKey;
 import org.hibernate.engine.spi.SessionImplementor;
 import org.hibernate.engine.spi.Status;
 import org.hibernate.persister.entity.EntityPersister;
-import org.hibernate.type.BasicType;
 import org.hibernate.type.Type;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.orm.jpa.EntityManagerFactoryUtils;
@@ -55,8 +52,9 @@ final class JoinedSessions {
     private record Detached(Session session, Object entity, EntityPersister persister, Object id, Object[] loaded) {
         IntStream listDifferences(Object[] values) {
             Type[] types = persister.getPropertyTypes();
-            return IntStream.range(0, types.length).filter(i -> !types[i].isAssociationType() && isFetched(loaded[i], values[i])
-                    && !types[i].isEqual(loaded[i], values[i]) && !isCopy(types[i], loaded[i], values[i]));
+            return IntStream.range(0, types.length).filter(i -> !types[i].isAssociationType()
+                    && DirtyValues.isFetched(loaded[i], values[i]) && !types[i].isEqual(loaded[i], values[i])
+                    && !DirtyValues.isCopy(types[i], loaded[i], values[i]));
         }
 
         /** Whether it has been changed, and its row has not. */
@@ -122,7 +120,7 @@ final class JoinedSessions {
             } else if (isChangedOutside(session)) {
                 noteOutsideChange();
             } else {
-                ignoreCopies(session); // or the commit would write their rows
+                DirtyValues.ignoreCopies(session); // or the commit would write their rows
             }
         }
         for (Detached each : detached.values().stream().flatMap(List::stream).toList()) {
@@ -172,43 +170,7 @@ final class JoinedSessions {
     }
 
     private boolean isChangedOutside(Session session) {
-        if (session.getHibernateFlushMode() == FlushMode.MANUAL || !session.isDirty()) {
-            return false;
-        }
-        List<Runnable> reversals = ignoreCopies(session);
-        try {
-            return session.isDirty();
-        } finally {
-            reversals.forEach(Runnable::run);
-        }
-    }
-
-    /** Hibernate takes an unchanged JSON or converted value for changed if its class lacks {@code equals}. */
-    private static boolean isCopy(Type type, Object loaded, Object value) {
-        return type instanceof BasicType && type.isMutable() && loaded != value && !type.isEqual(loaded, value)
-                && Comparison.isSame(value, loaded);
-    }
-
-    /** Hides such values from Hibernate, including their later changes. Returns what reverses that. */
-    private static List<Runnable> ignoreCopies(Session session) {
-        List<Runnable> reversals = new ArrayList<>();
-        for (Map.Entry<Object, EntityEntry> each
-                : ((SessionImplementor) session).getPersistenceContextInternal().reentrantSafeEntityEntries()) {
-            EntityPersister persister = each.getValue().getPersister();
-            Object[] loaded = each.getValue().getLoadedState();
-            Object[] values = loaded == null || !persister.hasMutableProperties() ? null : persister.getValues(each.getKey());
-            IntStream.range(0, values == null ? 0 : values.length).filter(i -> isFetched(loaded[i], values[i])
-                    && isCopy(persister.getPropertyTypes()[i], loaded[i], values[i])).forEach(i -> {
-                        Object copy = loaded[i];
-                        reversals.add(() -> loaded[i] = copy);
-                        loaded[i] = values[i];
-                    });
-        }
-        return reversals;
-    }
-
-    private static boolean isFetched(Object loaded, Object value) {
-        return loaded != LazyPropertyInitializer.UNFETCHED_PROPERTY && value != LazyPropertyInitializer.UNFETCHED_PROPERTY;
+        return session.getHibernateFlushMode() != FlushMode.MANUAL && DirtyValues.hasChanges(session);
     }
 
     /** A handler that relies on the request's transaction cannot be told from one that only prepares its response. */

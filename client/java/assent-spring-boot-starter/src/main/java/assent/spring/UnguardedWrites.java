@@ -40,6 +40,11 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         return new Handler(route, op);
     }
 
+    @Override
+    public boolean hasChangedEntities() {
+        return !BootClasses.HAS_HIBERNATE || !BootClasses.HAS_JPA || ChangedSessions.hasChanges();
+    }
+
     boolean watchesThread() {
         return HandlerWatch.CURRENT.get() != HandlerWatch.NONE || GuardScope.isSuspended();
     }

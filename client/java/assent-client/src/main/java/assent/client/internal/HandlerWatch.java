@@ -9,6 +9,11 @@ public interface HandlerWatch {
     interface Factory {
         /** {@code route} is null if it is unknown, and {@code op} is the call's {@code Assent-Op}. */
         HandlerWatch createWatch(String route, String op);
+
+        /** False if the thread's dirty sessions of Hibernate only have values without {@code equals}. */
+        default boolean hasChangedEntities() {
+            return true;
+        }
     }
 
     /** Throws to refuse the call. Otherwise {@link #leaveGuard} follows. */

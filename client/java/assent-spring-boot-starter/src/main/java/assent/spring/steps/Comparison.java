@@ -109,7 +109,7 @@ public final class Comparison {
         }
     }
 
-    private static boolean isPlatformClass(Class<?> type) {
+    static boolean isPlatformClass(Class<?> type) {
         return type.getClassLoader() == null || type.getClassLoader() == ClassLoader.getPlatformClassLoader();
     }
 

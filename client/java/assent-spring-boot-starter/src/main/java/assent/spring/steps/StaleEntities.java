@@ -2,6 +2,7 @@ package assent.spring.steps;
 
 import assent.client.AssentException;
 import assent.jta.AssentJta;
+import assent.jta.DoubtfulWork;
 import assent.jta.StepTransactions;
 import jakarta.persistence.EntityManagerFactory;
 import java.lang.reflect.Method;
@@ -98,6 +99,7 @@ final class StaleEntities {
         EntityPersister persister = event.getPersister();
         SharedSessionContractImplementor session = (SharedSessionContractImplementor) ReflectionUtils.invokeMethod(
                 GET_SESSION, event);
+        checkMerge(event, session);
         if (transactions.hasCalledStep() || StepScope.CALLERS.contains(session)) {
             String field = findOverwrittenField(event, session, false);
             if (field != null) {
@@ -114,6 +116,26 @@ final class StaleEntities {
                     .createSharedEntityManager(factory).unwrap(SharedSessionContractImplementor.class), true));
         }
         return false;
+    }
+
+    /** Saving an entity that a step has returned copies all its old values onto the row as it is now. */
+    private void checkMerge(PreUpdateEvent event, SharedSessionContractImplementor session) {
+        EntityPersister persister = event.getPersister();
+        if (!(jta.getResource(StepEntities.Returned.class) instanceof StepEntities.Returned returned)) {
+            return;
+        }
+        for (StepEntities.Value value : returned.values()) {
+            int index = value.entity().getClass() != event.getEntity().getClass()
+                    || !event.getId().equals(persister.getIdentifier(value.entity(), session)) ? -1
+                    : List.of(persister.getPropertyNames()).indexOf(value.field().getName());
+            if (index >= 0 && persister.getPropertyUpdateability()[index]
+                    && persister.getPropertyTypes()[index] instanceof BasicType<?> type
+                    && value.hasContentsOf(event.getEntity()) && !type.isSame(event.getOldState()[index], event.getState()[index])
+                    && isComparable(type, event.getOldState()[index], event.getState()[index])) {
+                jta.reportListedDoubt(DoubtfulWork.LOCKS, "the caller of a step sets " + value.field() + " back to its value in "
+                        + "that step's result, and so overwrites a later change. Load the entity by its id instead");
+            }
+        }
     }
 
     private static boolean isLocked(Object entity, SharedSessionContractImplementor session) {

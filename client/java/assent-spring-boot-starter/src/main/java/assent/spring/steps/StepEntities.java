@@ -1,5 +1,7 @@
 package assent.spring.steps;
 
+import assent.jta.AssentJta;
+import assent.jta.DoubtfulWork;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.Transient;
@@ -8,9 +10,13 @@ import java.lang.reflect.Modifier;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Collections;
+import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.Set;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
@@ -20,12 +26,23 @@ import org.springframework.util.ReflectionUtils;
 
 /** Keeps the entities of a step apart from its caller's. This class is loaded only if JPA is present. */
 final class StepEntities {
-    /** What a field held before the method ran. */
-    private record Value(Object entity, Field field, Object before) {
+    private static final int DEPTH_MAX = 6;
+
+    /** What a field held before the method ran, and a copy of its contents. */
+    record Value(Object entity, Field field, Object before, Object contents) {
         boolean isIn(Object other) {
             return other != null && other.getClass() == entity.getClass()
                     && Objects.deepEquals(before, ReflectionUtils.getField(field, other));
         }
+
+        boolean hasContentsOf(Object other) {
+            return other != null && other.getClass() == entity.getClass()
+                    && Objects.deepEquals(contents, copyContents(ReflectionUtils.getField(field, other), DEPTH_MAX));
+        }
+    }
+
+    /** The fields of the entities that steps have returned to a transaction. */
+    record Returned(List<Value> values) {
     }
 
     private StepEntities() {
@@ -53,14 +70,25 @@ final class StepEntities {
     }
 
     /** So is an entity that a step returns, although the caller may expect that its commit writes it. */
-    static void watchResult(StepMethod step, Object result, ListableBeanFactory beans) {
+    static void watchResult(StepMethod step, Object result, ListableBeanFactory beans, AssentJta jta) {
         List<Value> values = listValues(new Object[] {result instanceof Optional<?> optional ? optional.orElse(null) : result});
         if (!values.isEmpty() && TransactionSynchronizationManager.isSynchronizationActive()) {
+            if (jta.isActive()) {
+                if (jta.getResource(Returned.class) == null) {
+                    jta.putResource(Returned.class, new Returned(new ArrayList<>()));
+                }
+                ((Returned) jta.getResource(Returned.class)).values.addAll(values);
+            }
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
                 public void beforeCommit(boolean readOnly) {
                     if (!readOnly) {
                         requireSaved(values, "the caller of the step " + step.name, "got from that step", beans);
+                        values.stream().filter(value -> !value.hasContentsOf(value.entity)
+                                && value.hasContentsOf(findStored(value.entity, beans))).findFirst().ifPresent(value ->
+                                jta.reportListedDoubt(DoubtfulWork.CACHES, "the caller of the step " + step.name + " has changed "
+                                        + "the contents of " + value.field + " in its result. That entity is detached, so the "
+                                        + "change is lost. Load the entity by its id"));
                     }
                 }
             });
@@ -72,13 +100,39 @@ final class StepEntities {
         for (Object argument : arguments) {
             for (Object each : argument instanceof Collection<?> elements ? elements : Collections.singleton(argument)) {
                 if (each != null && each.getClass().isAnnotationPresent(Entity.class)) {
-                    ReflectionUtils.doWithFields(each.getClass(), field -> values.add(new Value(each, field, field.get(each))),
-                            field -> (field.getModifiers() & (Modifier.STATIC | Modifier.TRANSIENT)) == 0
-                                    && !field.isAnnotationPresent(Transient.class) && field.trySetAccessible());
+                    ReflectionUtils.doWithFields(each.getClass(), field -> values.add(new Value(each, field, field.get(each),
+                            copyContents(field.get(each), DEPTH_MAX))), StepEntities::isPersistent);
                 }
             }
         }
         return values;
+    }
+
+    private static boolean isPersistent(Field field) {
+        return (field.getModifiers() & (Modifier.STATIC | Modifier.TRANSIENT)) == 0 && !field.isAnnotationPresent(Transient.class)
+                && field.trySetAccessible();
+    }
+
+    /** Nested lists for an embedded, converted or JSON value. Associations count as null, because they may be lazy. */
+    private static Object copyContents(Object value, int depth) {
+        if (value == null || depth == 0 || value.getClass().getName().matches("org\\.hibernate\\..*|.*\\$HibernateProxy.*")
+                || value.getClass().isAnnotationPresent(Entity.class)) {
+            return null;
+        }
+        List<Object> parts = new ArrayList<>();
+        if (value instanceof Map<?, ?> entries) {
+            Map<Object, Object> copy = new HashMap<>();
+            entries.forEach((key, member) -> copy.put(key, copyContents(member, depth - 1)));
+            return copy;
+        } else if (value instanceof Collection<?> elements) {
+            elements.forEach(element -> parts.add(copyContents(element, depth - 1)));
+        } else if (value instanceof Enum || value.getClass().isArray() || Comparison.isPlatformClass(value.getClass())) {
+            return value;
+        } else {
+            ReflectionUtils.doWithFields(value.getClass(), field -> parts.add(copyContents(field.get(value), depth - 1)),
+                    StepEntities::isPersistent);
+        }
+        return value instanceof Set ? new HashSet<>(parts) : parts;
     }
 
     private static void requireSaved(List<Value> values, String author, String origin, ListableBeanFactory beans) {

@@ -108,7 +108,7 @@ final class StepRunner {
                 return value;
             });
             if (StepScope.HAS_JPA) {
-                StepEntities.watchResult(method, result, settings.beans());
+                StepEntities.watchResult(method, result, settings.beans(), jta);
             }
             attempt.succeed();
             return result;

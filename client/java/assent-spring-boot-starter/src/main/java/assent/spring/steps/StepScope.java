@@ -41,7 +41,7 @@ import org.springframework.util.ClassUtils;
 final class StepScope {
     static final boolean HAS_JPA = ClassUtils.isPresent("org.springframework.orm.jpa.EntityManagerHolder", null)
             && ClassUtils.isPresent("jakarta.persistence.Entity", null);
-    /** The sessions that had entities when a step ran. That of open-in-view outlives the transaction. */
+    /** The sessions that were open when a step ran. That of open-in-view outlives the transaction. */
     static final Set<Object> CALLERS = Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
     private static final SQLExceptionSubclassTranslator TRANSLATOR = new SQLExceptionSubclassTranslator();
 
@@ -103,8 +103,8 @@ final class StepScope {
         List<Object> sessions = attempt != null && HAS_JPA ? EntityManagers.listHoldingEntities() : List.of();
         if (!sessions.isEmpty()) {
             attempt.noteEntities();
-            CALLERS.addAll(sessions);
         }
+        CALLERS.addAll(attempt != null && HAS_JPA ? EntityManagers.listSessions() : List.of());
         Map<Object, Set<String>> filters = HAS_JPA && !isCallback ? EntityManagers.listFilters() : Map.of();
         // The work must neither read the stale entities of open-in-view nor commit changes that no compensation knows.
         Map<Object, Object> views = HAS_JPA ? EntityManagers.unbindViews() : Map.of();
