@@ -157,6 +157,15 @@ class ParticipantTest {
             });
         }
 
+        /** Another transaction adds {@code rival} after the handler's lookup. */
+        @PostMapping("/action/stale/{rival}/{id}")
+        String debit(@PathVariable("rival") int rival, @PathVariable("id") int id, HttpServletRequest request) throws Exception {
+            Shop.Account account = entities.find(Shop.Account.class, id);
+            Service.connect(POSTGRESQL).update("update account set balance = balance + ? where id = ?", rival, id);
+            return "status " + Guard.unsigned(jdbc.getDataSource())
+                    .handle("POST", "/", request::getHeader, null, (connection, call) -> account.balance--);
+        }
+
         @ExceptionHandler
         String describeFailure(Exception e) {
             return Service.describe(e);
@@ -195,7 +204,7 @@ class ParticipantTest {
         try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Participant.class).properties(pool)
                 .properties("assent.nodes=" + Service.NODES, "server.port=" + port, "server.shutdown=immediate",
                         "spring.datasource.url=" + POSTGRESQL, "assent.strict=" + strict,
-                        list == null ? "assent.intended=" : "assent." + list + "=separate-writes,empty-actions,failed-requests")
+                        list == null ? "assent.intended=" : "assent." + list + "=separate-writes,empty-actions,failed-requests,locks")
                 .run()) {
             if (jta) {
                 checkRoutesWithoutTransaction(port);
@@ -206,6 +215,9 @@ class ParticipantTest {
                 check(port, situation, doubtful && refuses, doubtful && !refuses);
             }
             checkFailedCallback(port);
+            check(port, new Situation("stale/0", "action", null, -1, -1), false, false);
+            check(port, new Situation("stale/5", "action", "Account.balance", "refused".equals(list) ? 0 : 4, 10),
+                    "refused".equals(list), list == null);
             List<String> warnings = collectWarnings("assent.spring", "This may be", () -> assertEquals(
                     "refused".equals(list) ? 409 : 200, send(port, "x" + port, "action", "dropsStatus", 0).statusCode()));
             assertEquals(list == null ? List.of(true) : List.of(),

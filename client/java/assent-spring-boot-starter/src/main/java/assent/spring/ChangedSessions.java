@@ -9,6 +9,7 @@ import java.util.HashMap;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
@@ -60,6 +61,16 @@ record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Object[]> 
         return TransactionSynchronizationManager.getResourceMap().values().stream().anyMatch(each ->
                 each instanceof EntityManagerHolder holder && holder.getEntityManager().isOpen()
                 && isChanged(holder, DirtyValues::hasChanges));
+    }
+
+    /** Adds the entities that the thread's sessions hold. */
+    static void collectEntities(Set<Object> entities) {
+        for (Object each : EntityManagers.listSessions()) {
+            if (each instanceof SessionImplementor session) {
+                Stream.of(session.getPersistenceContextInternal().reentrantSafeEntityEntries())
+                        .forEach(entry -> entities.add(entry.getKey()));
+            }
+        }
     }
 
     /** Spring's exception for one of JPA or Hibernate, and otherwise null. */

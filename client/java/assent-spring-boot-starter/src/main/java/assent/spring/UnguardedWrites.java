@@ -7,7 +7,11 @@ import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.WriteRule;
+import assent.spring.steps.StaleEntities;
+import jakarta.persistence.EntityManagerFactory;
 import java.sql.SQLException;
+import java.util.Collections;
+import java.util.IdentityHashMap;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -29,6 +33,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     private final Map<String, AtomicLong> checkedQueries = new ConcurrentHashMap<>();
     /** The handlers that have written and then called the guard. Only the latter shows that the write is doubtful. */
     private final Set<String> earlyWriters = ConcurrentHashMap.newKeySet();
+    private final Set<Object> watchedUnits = ConcurrentHashMap.newKeySet();
 
     UnguardedWrites(AssentProperties properties, Consumer<SQLException> failTransaction) {
         properties.configure(doubts);
@@ -43,6 +48,18 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     @Override
     public boolean hasChangedEntities() {
         return !BootClasses.HAS_HIBERNATE || !BootClasses.HAS_JPA || ChangedSessions.hasChanges();
+    }
+
+    /** Listens to a persistence unit once a handler has used it. Hibernate permits that while other threads flush. */
+    private void watchUpdates() {
+        for (Object key : TransactionSynchronizationManager.getResourceMap().keySet()) {
+            if (key instanceof EntityManagerFactory unit && watchedUnits.add(unit)) {
+                StaleEntities.installForGuard(unit, entity -> HandlerWatch.CURRENT.get() instanceof Handler handler
+                        && handler.openGuards > 0 && handler.earlierEntities.remove(entity), field -> doubts.report(
+                        DoubtfulWork.LOCKS, Refusal.IF_LISTED, "an effect of the guard overwrites " + field + ", which has changed "
+                        + "since its handler loaded that entity. A lock does not refresh it: load it only within the effect"));
+            }
+        }
     }
 
     boolean watchesThread() {
@@ -112,6 +129,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         private boolean mayHaveWritten;
         private Runnable flush;
         private int guardStatus = 200;
+        /** Those of open-in-view that precede the guard, until their first update. A lock does not refresh them. */
+        private final Set<Object> earlierEntities = Collections.newSetFromMap(new IdentityHashMap<>(2));
 
         Handler(String route, String op) {
             this.hasRoute = route != null;
@@ -158,6 +177,10 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                 }
                 hasRun = false;
                 hasWritten = false;
+                if (BootClasses.HAS_HIBERNATE && BootClasses.HAS_JPA) {
+                    watchUpdates();
+                    ChangedSessions.collectEntities(earlierEntities);
+                }
             }
             openGuards++;
         }

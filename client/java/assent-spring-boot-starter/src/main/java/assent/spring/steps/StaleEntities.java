@@ -16,6 +16,9 @@ import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Consumer;
+import java.util.function.Predicate;
+import java.util.function.Supplier;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.hibernate.JDBCException;
@@ -27,6 +30,7 @@ import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.event.service.spi.EventListenerRegistry;
 import org.hibernate.event.spi.EventType;
 import org.hibernate.event.spi.PreUpdateEvent;
+import org.hibernate.event.spi.PreUpdateEventListener;
 import org.hibernate.persister.entity.EntityPersister;
 import org.hibernate.type.BasicType;
 import org.hibernate.type.CompositeType;
@@ -40,11 +44,12 @@ import org.springframework.util.ReflectionUtils;
 /**
  * A caller's entity does not see what a step has committed, so its update would overwrite that. After a step, the row is
  * therefore compared with what the caller has loaded. The same comparison finds the {@link Overwrites} of steps and callbacks.
- * This class is loaded only if Hibernate is present.
+ * This class is loaded only if Hibernate is present, and is not part of the API.
  */
-final class StaleEntities {
+public final class StaleEntities {
     private static final Method GET_SESSION = ClassUtils.getMethod(PreUpdateEvent.class, "getSession");
 
+    /** Both are null for the guard, which works with any transaction manager. */
     private final AssentJta jta;
     private final StepTransactions transactions;
     private final Set<EntityPersister> unlockable = ConcurrentHashMap.newKeySet();
@@ -52,24 +57,51 @@ final class StaleEntities {
     private record Written(Set<Object> entities) {
     }
 
-    private StaleEntities(StepRunner runner) {
-        this.jta = runner.jta;
-        this.transactions = runner.transactions;
+    private StaleEntities(AssentJta jta, StepTransactions transactions) {
+        this.jta = jta;
+        this.transactions = transactions;
     }
 
     static void install(StepRunner runner, ListableBeanFactory beans) {
-        StaleEntities check = new StaleEntities(runner);
-        for (EntityManagerFactory factory : beans.getBeansOfType(EntityManagerFactory.class).values()) {
-            Object unit = factory instanceof EntityManagerFactoryInfo info ? info.getNativeEntityManagerFactory() : factory;
-            if (unit instanceof SessionFactoryImplementor hibernate) {
-                EventListenerRegistry events = hibernate.getEventEngine().getListenerRegistry();
-                events.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(event -> check.checkUpdate(event, factory));
+        StaleEntities check = new StaleEntities(runner.jta, runner.transactions);
+        beans.getBeansOfType(EntityManagerFactory.class).values()
+                .forEach(factory -> listen(factory, event -> check.checkUpdate(event, factory), check::noteFirstWrite));
+    }
+
+    /** {@code needsCheck} gets each entity that is about to be updated, and {@code report} each field that is overwritten. */
+    public static void installForGuard(EntityManagerFactory factory, Predicate<Object> needsCheck, Consumer<String> report) {
+        StaleEntities check = new StaleEntities(null, null);
+        listen(factory, event -> {
+            String field = needsCheck.test(event.getEntity()) && event.getOldState() != null && !event.getPersister().isVersioned()
+                    ? check.findOverwrittenField(event, findSession(event), false) : null;
+            if (field != null) {
+                report.accept(event.getPersister().getEntityName() + "." + field);
+            }
+            return false;
+        }, null);
+    }
+
+    private static void listen(EntityManagerFactory factory, PreUpdateEventListener onUpdate, Consumer<Object> onInsert) {
+        Object unit = factory instanceof EntityManagerFactoryInfo info ? info.getNativeEntityManagerFactory() : factory;
+        if (unit instanceof SessionFactoryImplementor hibernate) {
+            EventListenerRegistry events = hibernate.getEventEngine().getListenerRegistry();
+            events.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(onUpdate);
+            if (onInsert != null) {
                 events.getEventListenerGroup(EventType.PRE_INSERT).appendListener(event -> {
-                    check.noteFirstWrite(event.getEntity());
+                    onInsert.accept(event.getEntity());
                     return false;
                 });
             }
         }
+    }
+
+    /** Its type differs between Hibernate's versions. */
+    private static SharedSessionContractImplementor findSession(PreUpdateEvent event) {
+        return (SharedSessionContractImplementor) ReflectionUtils.invokeMethod(GET_SESSION, event);
+    }
+
+    private <T> T read(boolean locks, Supplier<T> query) {
+        return transactions == null ? query.get() : transactions.readLatest(locks, query);
     }
 
     /** No step can change a row after the transaction has written it. */
@@ -83,7 +115,7 @@ final class StaleEntities {
         return ((Written) jta.getResource(Written.class)).entities.add(entity);
     }
 
-    /** Returns false, which lets Hibernate proceed. The type of the event's session differs between its versions. */
+    /** Returns false, which lets Hibernate proceed. */
     private boolean checkUpdate(PreUpdateEvent event, EntityManagerFactory factory) {
         Object[] loaded = event.getOldState();
         if (jta.isActive() && jta.getResource(StepScope.Caller.class) instanceof StepScope.Caller caller
@@ -97,8 +129,7 @@ final class StaleEntities {
             return false;
         }
         EntityPersister persister = event.getPersister();
-        SharedSessionContractImplementor session = (SharedSessionContractImplementor) ReflectionUtils.invokeMethod(
-                GET_SESSION, event);
+        SharedSessionContractImplementor session = findSession(event);
         checkMerge(event, session);
         if (transactions.hasCalledStep() || StepScope.CALLERS.contains(session)) {
             String field = findOverwrittenField(event, session, false);
@@ -146,8 +177,7 @@ final class StaleEntities {
     /** PostgreSQL cannot lock some views, which the cluster's next attempt then reads without a lock. */
     private Object[] readRow(EntityPersister persister, Object id, SharedSessionContractImplementor session, boolean locks) {
         try {
-            return transactions.readLatest(locks && !unlockable.contains(persister),
-                    () -> persister.getDatabaseSnapshot(id, session));
+            return read(locks && !unlockable.contains(persister), () -> persister.getDatabaseSnapshot(id, session));
         } catch (JDBCException e) {
             if ("0A000".equals(e.getSQLState())) {
                 unlockable.add(persister);
@@ -185,7 +215,7 @@ final class StaleEntities {
                 + " e where e." + persister.getIdentifierPropertyName() + " = ?1";
         try (StatelessSession reader = session.getFactory()
                 .openStatelessSession(session.getJdbcCoordinator().getLogicalConnection().getPhysicalConnection())) {
-            List<?> rows = transactions.readLatest(false,
+            List<?> rows = read(false,
                     () -> reader.createSelectionQuery(query, Object.class).setParameter(1, event.getId()).getResultList());
             return !rows.isEmpty() && differs(type, rows.get(0), event.getOldState()[index]);
         }
