@@ -659,6 +659,28 @@ def test_a_branch_that_may_overwrite_its_own_step(client, resources, caplog):
                     servers.execute(connection, after)
 
 
+@for_services("fastapi-psycopg", "django-wsgi")
+def test_a_request_that_overwrites_a_later_change_is_logged(caller, service, caplog):
+    def credit():
+        if has_rival:
+            service.server.run(UPDATE.format(caller.account))
+        return 25
+
+    def work(alias):
+        if not service.engine:
+            row = DjangoAccount.objects.using(alias).get(id=caller.account)
+            row.balance += credit()
+            return row.save()
+        with orm.Session(service.engine) as session, session.begin():
+            row = session.get(Account, caller.account)
+            row.balance += credit()
+
+    service.then = work
+    for has_rival in False, True:
+        with expect_report("logged" * has_rival, "which has changed since", caplog), caller.client.transaction(wait=90):
+            assert caller.http.post("/hook").status_code == 200
+
+
 def test_a_block_is_entered_once(client):
     with (block := client.transaction()):
         pass

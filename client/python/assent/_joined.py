@@ -20,6 +20,7 @@ from ._deferred import DeferredTransaction
 from ._errors import Error, OutcomeUnknown, Refused
 from ._handler import UnsuccessfulResponse, classify_exception
 from ._lock_waits import LockWatch
+from ._overwrites import Overwrites
 from ._propagation import (
     OUTSIDE_HEADER,
     REFUSAL_HEADER,
@@ -34,7 +35,7 @@ from ._savepoints import has_work
 from ._scope import Scope, Strict, current, log, warn_once
 from ._transaction import AsyncTransaction, BaseTransaction, Transaction, run_global
 from ._transport import quote
-from ._unseen_writes import SEVERAL, TABLES_HEADER, Policy
+from ._unseen_writes import SEVERAL, TABLES_HEADER, Policy, list_views
 
 Stack = contextlib.AsyncExitStack[bool | None]
 
@@ -122,6 +123,8 @@ class JoinedRequest:
                     await stack.enter_async_context(watch.start())
                 for _, resource, local in tx._members:
                     await tx._tables.inspect(local, resource, self._request.method not in SAFE_METHODS)
+                    if self._unseen_writes != "allow":
+                        local.watch_overwrites(Overwrites(is_callback=False, views=await list_views(local)))
                 tx._tables.policy = self._unseen_writes
                 tx._tables.check_listeners(one for member in tx._members for one in member.local.list_listeners())
                 tx._tables.add_unseen(self._request.headers.get(TABLES_HEADER))

@@ -58,6 +58,8 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
     if (local := enlisted.get(id(driver))) is not None:
         local.has_statements = True
         if local.overwrites is not None:
+            if local.overwrites.is_reading:
+                return
             local.overwrites.note_statement(sql)
         local.has_called_routine |= calls_routine(sql)
         local.has_hidden_write |= local.has_called_routine or has_writing_clause(sql)

@@ -48,7 +48,10 @@ INDIRECT_OBJECTS = """
     where s = {} and left(n, 6) <> ? limit 1
 """
 TABLES = "select distinct lower(table_name) as assent_name from information_schema.tables where table_schema {}"
-VIEWS = "select lower(table_name) as assent_name from information_schema.views where table_schema in ({}, ?)"
+VIEWS = """
+    select lower(table_name) as assent_name from information_schema.views
+    where table_schema {} and table_schema not in ('pg_catalog', 'information_schema')
+"""
 PREPARED_WRITES = """
     select 1 from pg_catalog.pg_locks join pg_catalog.pg_class c on c.oid = relation
     where pid is null and mode = 'RowExclusiveLock' and lower(relname) = ?
@@ -149,6 +152,14 @@ def check_outside_rows(sql: object, has_written: bool | None, is_other_connectio
         block.defer_warning(STEERS.format(table))
 
 
+async def list_views(local: "Local") -> set[str]:
+    name, database = local.name_database(), local.database
+    if time.monotonic() > views.get(name, (0, None))[0]:
+        rows = await database.fetch(VIEWS.format("<> ?" if database.HAS_SETTINGS else "in (database(), ?)"), "")
+        views[name] = time.monotonic() + CATALOG_SECONDS, {row[0] for row in rows}
+    return views[name][1]
+
+
 class Tables:
     """What a request, a step or the outermost block knows of the transaction's writes."""
 
@@ -204,12 +215,10 @@ class Tables:
             self._indirect.add(resource)
 
     async def inspect_step(self, local: "Local") -> None:
-        name, database = local.name_database(), local.database
-        if self._unseen and database.KINDS:
-            await self.inspect(local, name, may_write=False)
-        if self._follows_reads and database.KINDS and time.monotonic() > views.get(name, (0, None))[0]:
-            rows = await database.fetch(VIEWS.format("current_schema()" if database.HAS_SETTINGS else "database()"), "")
-            views[name] = time.monotonic() + CATALOG_SECONDS, {row[0] for row in rows}
+        if self._unseen and local.database.KINDS:
+            await self.inspect(local, local.name_database(), may_write=False)
+        if self._follows_reads and local.database.KINDS:
+            await list_views(local)
 
     def watch(self, local: "Local", *resource: str) -> "TableUsage":
         """Follow the statements of a branch at `resource`, or of a step."""

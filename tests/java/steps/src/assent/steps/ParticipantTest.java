@@ -204,7 +204,8 @@ class ParticipantTest {
         try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Participant.class).properties(pool)
                 .properties("assent.nodes=" + Service.NODES, "server.port=" + port, "server.shutdown=immediate",
                         "spring.datasource.url=" + POSTGRESQL, "assent.strict=" + strict,
-                        list == null ? "assent.intended=" : "assent." + list + "=separate-writes,empty-actions,failed-requests,locks")
+                        list == null ? "assent.intended="
+                                : "assent." + list + "=separate-writes,empty-actions,failed-requests,locks")
                 .run()) {
             if (jta) {
                 checkRoutesWithoutTransaction(port);

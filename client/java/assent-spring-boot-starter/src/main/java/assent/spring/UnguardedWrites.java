@@ -56,8 +56,9 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             if (key instanceof EntityManagerFactory unit && watchedUnits.add(unit)) {
                 StaleEntities.installForGuard(unit, entity -> HandlerWatch.CURRENT.get() instanceof Handler handler
                         && handler.openGuards > 0 && handler.earlierEntities.remove(entity), field -> doubts.report(
-                        DoubtfulWork.LOCKS, Refusal.IF_LISTED, "an effect of the guard overwrites " + field + ", which has changed "
-                        + "since its handler loaded that entity. A lock does not refresh it: load it only within the effect"));
+                        DoubtfulWork.LOCKS, Refusal.IF_LISTED, "an effect of the guard overwrites " + field + ", which has "
+                        + "changed since its handler loaded that entity. A lock does not refresh it: load it only within the "
+                        + "effect"));
             }
         }
     }

@@ -72,8 +72,8 @@ public final class StaleEntities {
     public static void installForGuard(EntityManagerFactory factory, Predicate<Object> needsCheck, Consumer<String> report) {
         StaleEntities check = new StaleEntities(null, null);
         listen(factory, event -> {
-            String field = needsCheck.test(event.getEntity()) && event.getOldState() != null && !event.getPersister().isVersioned()
-                    ? check.findOverwrittenField(event, findSession(event), false) : null;
+            String field = needsCheck.test(event.getEntity()) && event.getOldState() != null
+                    && !event.getPersister().isVersioned() ? check.findOverwrittenField(event, findSession(event), false) : null;
             if (field != null) {
                 report.accept(event.getPersister().getEntityName() + "." + field);
             }
