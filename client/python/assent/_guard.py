@@ -14,7 +14,7 @@ from ._errors import Error, Refused
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
 from ._held_blocks import announce_hold, await_held_blocks
 from ._local import Local, is_connector, open_local
-from ._overwrites import Overwrites, Reader, RowKey, StaleRows
+from ._overwrites import RepeatableOverwrites
 from ._rows import FIRST_STATES, TRIED, Rows
 from ._savepoints import Markers, NoWrite, check_losses, explain_no_write, has_only_counted_writes, has_work
 from ._scope import (
@@ -90,8 +90,6 @@ FAILED_HOOK = (
 contradicted: dict[tuple[str, str, str], None] = {}
 # The operations to which a handler has responded with ONGOING.  Only for these is it worth counting the writes.
 ongoing: set[str] = set()
-# By xid and branch, the rows that a call has nearly overwritten, which its repetition in this process locks.
-stale_rows: dict[tuple[str, str], dict[RowKey, Reader]] = {}
 
 
 @contextlib.asynccontextmanager
@@ -239,9 +237,12 @@ class GuardedBlock:
                 await local.database.begin_discarding()
             try:
                 with scope:
-                    async with self._watch_overwrites(handler) if verdict == "RUN" else contextlib.nullcontext():
-                        yield reported
-                        await local.flush()
+                    if overwrites := verdict == "RUN" and self._watch_overwrites(handler):
+                        await overwrites.lock_rows(local)
+                    yield reported
+                    await local.flush()
+                    if overwrites:
+                        await overwrites.check()
                     await scope.check_servers()
             except BaseException as error:
                 self._may_have_escaped = local.is_autocommitting()
@@ -270,26 +271,13 @@ class GuardedBlock:
             else:
                 self._report_idleness()
 
-    @contextlib.asynccontextmanager
-    async def _watch_overwrites(self, handler: Handler | None) -> AsyncIterator[None]:
-        """A call that the cluster repeats fails rather than lose an update.
-
-        The application can protect an action with a lock of its own, unless the commit waits for a response.
-        """
-        local, op, key = self._local, self._call.op, (self._call.xid, self._call.branch)
+    def _watch_overwrites(self, handler: Handler | None) -> RepeatableOverwrites | None:
+        """The application can protect an action with a lock of its own, unless the commit waits for a response."""
+        op = self._call.op
         if not self.is_delivered or not (op in ("compensate", "cancel", "confirm") or (op == "action" and handler)):
-            yield
-            return
-        local.watch_overwrites(overwrites := Overwrites(is_callback=True))
-        await overwrites.lock_rows(local, locked := stale_rows.pop(key, {}))
-        yield
-        try:
-            await overwrites.check()
-        except StaleRows as stale:
-            if len(stale_rows) >= CONTRADICTED_MAX:  # other processes have got their repetitions
-                stale_rows.clear()
-            stale_rows[key] = {**locked, **stale.readers}
-            raise
+            return None
+        self._local.watch_overwrites(overwrites := RepeatableOverwrites(self._call.xid, self._call.branch))
+        return overwrites
 
     async def _judge_no_write(self, scope: Block, cause: NoWrite, is_hidden: bool, handler: Handler | None) -> None:
         """No statement has reported a write that remains.  With `is_hidden`, a query may have made one."""

@@ -10,7 +10,7 @@ import enum
 import functools
 import re
 import uuid
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Container, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ._errors import Error
@@ -27,6 +27,7 @@ Reader = Callable[[Any, bool], Sequence[object] | None]
 
 COMPARABLE_TYPES = {type(None), bool, int, float, str, dict, list, decimal.Decimal, datetime.date, uuid.UUID}
 ROWS_MAX = 10_000
+CALLS_MAX = 10_000
 UNSUPPORTED = "0A000"
 RECORD_CHANGED = 1020  # with MariaDB's innodb_snapshot_isolation
 LOST = (
@@ -39,6 +40,8 @@ LOST_IN_REQUEST = (
 )
 
 unlockable: set[str] = set()  # views that PostgreSQL cannot lock
+# By xid and branch, the rows that a call has nearly overwritten, which its repetition in this process locks.
+stale_rows: dict[tuple[str, str], dict[RowKey, Reader]] = {}
 
 
 def is_comparable(value: object) -> bool:
@@ -47,22 +50,17 @@ def is_comparable(value: object) -> bool:
 
 
 class StaleRows(Error):
-    def __init__(self, readers: Mapping[RowKey, Reader]) -> None:
-        tables = ", ".join(sorted({table for table, _ in readers}))
-        super().__init__("CONFLICT", f"rows of {tables} have changed since this call loaded them without a lock")
-        self.readers = readers
+    """A call has to be repeated."""
 
 
 class Overwrites:
-    """Of one local transaction."""
+    """Of the local transaction of a step."""
 
-    def __init__(self, is_callback: bool, views: Container[str] | None = None) -> None:
-        """A joined request knows its database's `views`, so it can lock the other rows without a risk of failing."""
+    def __init__(self) -> None:
         self.loaded: dict[RowKey, dict[str, object]] = {}  # for a framework that does not keep those values
         self.held: set[RowKey] = set()  # the rows that no other transaction can change any more
-        self.is_reading, self._is_callback, self._views = False, is_callback, views
+        self.is_reading = False
         self._locking_reads: set[str] = set()
-        self._stale: dict[RowKey, Reader] = {}
 
     def note_statement(self, sql: object) -> None:
         if isinstance(sql, str) and LOCKING_READ.search(text := sql.lower()):
@@ -71,37 +69,80 @@ class Overwrites:
     def needs_check(self, key: RowKey) -> bool:
         return key not in self.held and key[0].lower() not in self._locking_reads
 
-    def read_row(self, connection: object, key: RowKey, reader: Reader) -> Sequence[object] | None:
-        """For a step, `reader` locks only where it could not see the latest row otherwise."""
+    def compare(self, connection: object, key: RowKey, loaded: Sequence[object], reader: Reader) -> None:
+        """An update is about to replace the values `loaded`."""
+        if (stored := self._read_row(connection, key, reader)) is not None and tuple(stored) != tuple(loaded):
+            self._report_change(key, reader)
+
+    def _read_row(self, connection: object, key: RowKey, reader: Reader) -> Sequence[object] | None:
         self.held.add(key)
         self.is_reading = True
         try:
-            locks = self._is_callback if self._views is None else key[0].lower() not in self._views
-            return reader(connection, locks and key[0] not in unlockable)
+            return reader(connection, self._may_lock(key[0]) and key[0] not in unlockable)
         except Exception as error:
             if read_error_code(error) == UNSUPPORTED:
                 unlockable.add(key[0])  # for the cluster's next attempt
-            elif read_error_code(error.__cause__ or error) == RECORD_CHANGED and self._views is not None:
-                warn_once(LOST_IN_REQUEST.format(key[0]))
             raise
         finally:
             self.is_reading = False
 
-    async def lock_rows(self, local: "Local", readers: Mapping[RowKey, Reader]) -> None:
-        """Call it before a repeated callback reads the rows that were stale."""
-        for key, reader in sorted(readers.items(), key=str):
-            await local.call_framework(functools.partial(self.read_row, local.owner, key, reader))
+    def _may_lock(self, table: str) -> bool:
+        """A reader also locks where it could not see the latest row otherwise."""
+        return False
 
-    def compare(self, connection: object, key: RowKey, loaded: Sequence[object], reader: Reader) -> None:
-        """An update is about to replace the values `loaded`."""
-        if (stored := self.read_row(connection, key, reader)) is None or tuple(stored) == tuple(loaded):
-            return
-        if self._is_callback:
-            self._stale[key] = reader
-        else:
-            warn_once((LOST if self._views is None else LOST_IN_REQUEST).format(key[0]))
+    def _report_change(self, key: RowKey, reader: Reader) -> None:
+        warn_once(LOST.format(key[0]))
+
+
+class RequestOverwrites(Overwrites):
+    """A joined request knows its database's `views`, so it can lock the other rows without a risk of failing."""
+
+    def __init__(self, views: Container[str]) -> None:
+        super().__init__()
+        self._views = views
+
+    def _read_row(self, connection: object, key: RowKey, reader: Reader) -> Sequence[object] | None:
+        try:
+            return super()._read_row(connection, key, reader)
+        except Exception as error:
+            if read_error_code(error.__cause__ or error) == RECORD_CHANGED:
+                self._report_change(key, reader)
+            raise
+
+    def _may_lock(self, table: str) -> bool:
+        return table.lower() not in self._views
+
+    def _report_change(self, key: RowKey, reader: Reader) -> None:
+        warn_once(LOST_IN_REQUEST.format(key[0]))
+
+
+class RepeatableOverwrites(Overwrites):
+    """Of a call that is repeated after an exception, and so can fail rather than lose an update."""
+
+    def __init__(self, xid: str, branch: str) -> None:
+        super().__init__()
+        self._call = xid, branch
+        self._locked: dict[RowKey, Reader] = {}
+        self._stale: dict[RowKey, Reader] = {}
+
+    async def lock_rows(self, local: "Local") -> None:
+        """Call it before the application's work.  It locks the rows that earlier attempts found changed."""
+        self._locked = stale_rows.pop(self._call, {})
+        for key, reader in sorted(self._locked.items(), key=str):
+            await local.call_framework(functools.partial(self._read_row, local.owner, key, reader))
 
     async def check(self) -> None:
         """Call it before the commit."""
-        if self._stale:
-            raise StaleRows(self._stale)
+        if not self._stale:
+            return
+        if len(stale_rows) >= CALLS_MAX:  # other processes have got their repetitions
+            stale_rows.clear()
+        stale_rows[self._call] = self._locked | self._stale
+        tables = ", ".join(sorted({table for table, _ in self._stale}))
+        raise StaleRows("CONFLICT", f"rows of {tables} have changed since this call loaded them without a lock")
+
+    def _may_lock(self, table: str) -> bool:
+        return True
+
+    def _report_change(self, key: RowKey, reader: Reader) -> None:
+        self._stale[key] = reader

@@ -24,7 +24,7 @@ from ._declaration import MARK, RESULT, Declaration, Function, check_name
 from ._errors import Error, Refused
 from ._guard import REFUSALS, GuardedBlock, run_transaction
 from ._local import Local, is_connector, open_local
-from ._overwrites import Overwrites, Reader, RowKey, StaleRows
+from ._overwrites import Overwrites, RepeatableOverwrites, StaleRows
 from ._propagation import Key, read_keys
 from ._rows import Rows, create_identity, lock_confirms, read_identity
 from ._savepoints import NoWrite, check_losses, record_call
@@ -359,7 +359,7 @@ class Steps:
             block = GuardedBlock(work.local, self._table, make_plain(call), before_commit=before_commit)
             block.report_no_write = functools.partial(report_no_write, declaration, work)
             work.local.written_tables = {}
-            work.local.watch_overwrites(overwrites or Overwrites(is_callback=False))
+            work.local.watch_overwrites(overwrites or Overwrites())
             block.expects_change = declaration.expects_change()
             block.keeps_empty_work = declaration.always_compensates
             block.register = register and functools.partial(register, work.local)
@@ -488,18 +488,12 @@ class Steps:
         record_commit()
 
     async def _run_callback(self, declaration: Declaration, call: Call, deadline: float | None = None) -> None:
-        locked: dict[RowKey, Reader] = {}
         for _ in range(STALE_ATTEMPTS - 1):
-            try:
-                return await self._attempt_callback(declaration, call, deadline, locked)
-            except StaleRows as stale:
-                locked |= stale.readers
-        await self._attempt_callback(declaration, call, deadline, locked)
+            with contextlib.suppress(StaleRows):
+                return await self._attempt_callback(declaration, call, deadline)
+        await self._attempt_callback(declaration, call, deadline)
 
-    async def _attempt_callback(
-        self, declaration: Declaration, call: Call, deadline: float | None, locked: Mapping[RowKey, Reader]
-    ) -> None:
-        """It locks the rows `locked` before the callback reads them."""
+    async def _attempt_callback(self, declaration: Declaration, call: Call, deadline: float | None) -> None:
         if call.op not in declaration.callbacks:
             raise Error("INVALID", f"the step {declaration.name} has no {call.op}")
         try:
@@ -511,7 +505,7 @@ class Steps:
             raise Error("INVALID", f"the payload is not that of a call of the step {declaration.name}") from error
         locale = restore_locale(declaration.database, payload)
         scope = StepScope(None, call)
-        scope.refuses_all, overwrites = self._refuses_all, Overwrites(is_callback=True)
+        scope.refuses_all, overwrites = self._refuses_all, RepeatableOverwrites(call.xid, call.branch)
         with self._restore_context(context), locale, restore_rounding(payload), enter_scope(scope):
             async with (
                 open_handle(declaration.database, payload) as handle,
@@ -528,7 +522,7 @@ class Steps:
                 if lost:
                     warn_once(OTHER_SCHEMA.format(declaration.name))
                 if declaration.runs_callback(work.verdict):
-                    await overwrites.lock_rows(work.local, locked)
+                    await overwrites.lock_rows(work.local)
                     await invoke(declaration, call.op, work, stored)
                     work.function = declaration.callbacks[call.op]
         if work.verdict == "RUN":
