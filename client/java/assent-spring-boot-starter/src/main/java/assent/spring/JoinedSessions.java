@@ -197,13 +197,7 @@ final class JoinedSessions {
     }
 
     private static List<Session> listSessions() {
-        List<Session> sessions = new ArrayList<>();
-        for (Object resource : TransactionSynchronizationManager.getResourceMap().values()) {
-            if (resource instanceof EntityManagerHolder holder && holder.getEntityManager().isOpen()
-                    && holder.getEntityManager().getDelegate() instanceof Session session && session.isJoinedToTransaction()) {
-                sessions.add(session);
-            }
-        }
-        return sessions;
+        return EntityManagers.listSessions().stream().filter(Session.class::isInstance).map(Session.class::cast)
+                .filter(Session::isJoinedToTransaction).toList();
     }
 }

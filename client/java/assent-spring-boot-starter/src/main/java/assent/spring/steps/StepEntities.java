@@ -8,10 +8,12 @@ import jakarta.persistence.Transient;
 import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Collection;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.HashSet;
+import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -42,7 +44,19 @@ final class StepEntities {
     }
 
     /** The fields of the entities that steps have returned to a transaction. */
-    record Returned(List<Value> values) {
+    record Returned(Map<List<Object>, List<Value>> byRow) {
+        void addValues(List<Value> values, ListableBeanFactory beans) {
+            Map<Object, List<Object>> keys = new IdentityHashMap<>();
+            for (Value value : values) {
+                List<Object> key = keys.computeIfAbsent(value.entity, entity -> Arrays.asList(entity.getClass(),
+                        findUnit(entity, beans).map(unit -> unit.getPersistenceUnitUtil().getIdentifier(entity)).orElse(null)));
+                byRow.computeIfAbsent(key, same -> new ArrayList<>()).add(value);
+            }
+        }
+
+        List<Value> findValues(Class<?> type, Object id) {
+            return byRow.getOrDefault(List.of(type, id), List.of());
+        }
     }
 
     private StepEntities() {
@@ -65,19 +79,20 @@ final class StepEntities {
 
     /** An entity among the arguments is detached. The result throws if it has changed, but its row has not. */
     static Runnable watchChanges(StepMethod step, Object[] arguments, ListableBeanFactory beans) {
-        List<Value> values = listValues(arguments);
+        List<Value> values = listValues(arguments, 0);
         return () -> requireSaved(values, "a method of the step " + step.name, "was given", beans);
     }
 
     /** So is an entity that a step returns, although the caller may expect that its commit writes it. */
     static void watchResult(StepMethod step, Object result, ListableBeanFactory beans, AssentJta jta) {
-        List<Value> values = listValues(new Object[] {result instanceof Optional<?> optional ? optional.orElse(null) : result});
+        List<Value> values = listValues(new Object[] {result instanceof Optional<?> optional ? optional.orElse(null) : result},
+                DEPTH_MAX);
         if (!values.isEmpty() && TransactionSynchronizationManager.isSynchronizationActive()) {
             if (jta.isActive()) {
                 if (jta.getResource(Returned.class) == null) {
-                    jta.putResource(Returned.class, new Returned(new ArrayList<>()));
+                    jta.putResource(Returned.class, new Returned(new HashMap<>()));
                 }
-                ((Returned) jta.getResource(Returned.class)).values.addAll(values);
+                ((Returned) jta.getResource(Returned.class)).addValues(values, beans);
             }
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
@@ -95,13 +110,14 @@ final class StepEntities {
         }
     }
 
-    private static List<Value> listValues(Object[] arguments) {
+    /** Contents are copied down to {@code depth}. */
+    private static List<Value> listValues(Object[] arguments, int depth) {
         List<Value> values = new ArrayList<>();
         for (Object argument : arguments) {
             for (Object each : argument instanceof Collection<?> elements ? elements : Collections.singleton(argument)) {
                 if (each != null && each.getClass().isAnnotationPresent(Entity.class)) {
                     ReflectionUtils.doWithFields(each.getClass(), field -> values.add(new Value(each, field, field.get(each),
-                            copyContents(field.get(each), DEPTH_MAX))), StepEntities::isPersistent);
+                            copyContents(field.get(each), depth))), StepEntities::isPersistent);
                 }
             }
         }
@@ -115,8 +131,8 @@ final class StepEntities {
 
     /** Nested lists for an embedded, converted or JSON value. Associations count as null, because they may be lazy. */
     private static Object copyContents(Object value, int depth) {
-        if (value == null || depth == 0 || value.getClass().getName().matches("org\\.hibernate\\..*|.*\\$HibernateProxy.*")
-                || value.getClass().isAnnotationPresent(Entity.class)) {
+        if (value == null || depth == 0 || value.getClass().getName().startsWith("org.hibernate.")
+                || value.getClass().getName().contains("$HibernateProxy") || value.getClass().isAnnotationPresent(Entity.class)) {
             return null;
         }
         List<Object> parts = new ArrayList<>();
@@ -146,12 +162,13 @@ final class StepEntities {
 
     /** Null if it has no row. */
     private static Object findStored(Object entity, ListableBeanFactory beans) {
-        for (EntityManagerFactory unit : beans.getBeansOfType(EntityManagerFactory.class).values()) {
-            if (unit.getMetamodel().getEntities().stream().anyMatch(type -> type.getJavaType() == entity.getClass())) {
-                Object id = unit.getPersistenceUnitUtil().getIdentifier(entity);
-                return id == null ? null : SharedEntityManagerCreator.createSharedEntityManager(unit).find(entity.getClass(), id);
-            }
-        }
-        return null;
+        EntityManagerFactory unit = findUnit(entity, beans).orElse(null);
+        Object id = unit == null ? null : unit.getPersistenceUnitUtil().getIdentifier(entity);
+        return id == null ? null : SharedEntityManagerCreator.createSharedEntityManager(unit).find(entity.getClass(), id);
+    }
+
+    private static Optional<EntityManagerFactory> findUnit(Object entity, ListableBeanFactory beans) {
+        return beans.getBeansOfType(EntityManagerFactory.class).values().stream().filter(unit -> unit.getMetamodel().getEntities()
+                .stream().anyMatch(type -> type.getJavaType() == entity.getClass())).findFirst();
     }
 }
