@@ -417,15 +417,68 @@ def test_a_write_around_the_handler_is_reported(framework, sqlite, monkeypatch, 
     app, places = LAYERS[framework](serve, visit, monkeypatch)
     for chosen in places:
         _scope.get_view.cache_clear()
+        follows_response = chosen in ("task", "after yield", "request_finished")  # a refusal would lose the write
         # The third row reveals the guard's setting.
         for strict, context, report, is_stored in [
                 (False, contextlib.nullcontext, "logged", True), (True, contextlib.nullcontext, "logged", True),
-                ("all", assent.outside, "", True), ("all", contextlib.nullcontext, "logged", False)]:
+                ("all", assent.outside, "", True), ("all", contextlib.nullcontext, "logged", follows_response)]:
             guard, account = assent.Guard(key=None, strict=strict), secrets.token_hex(8)
             with stacks.expect_report(report, "before or after its guarded block", caplog):
                 assert send(make_request("compensate", account, "5").headers) == is_stored, chosen
     chosen, account = places[0], secrets.token_hex(8)
     assert send({})  # an ordinary request is not watched
+
+
+@pytest.mark.parametrize("framework", ["fastapi", "flask", "django-wsgi", "django-asgi"])
+@pytest.mark.parametrize("status, amount, context, report", [
+    (402, 1, contextlib.nullcontext, "logged"), (200, 1, contextlib.nullcontext, ""), (402, 0, contextlib.nullcontext, ""),
+    (402, 1, assent.outside, ""),
+])
+def test_an_error_response_after_a_commit_is_reported(framework, assent_client, resources, postgresql, monkeypatch, caplog,
+                                                      status, amount, context, report):
+    def respond(response_class, name):
+        with engine.connect() as connection, context(), assent_client.transaction() as tx:
+            tx.join(postgresql.name, connection)
+            connection.exec_driver_sql(f"insert into account values ('{account}', 1)" if amount else "select 1")
+            return response_class(**{name: status})
+
+    async def send_async(path):
+        async with httpx.AsyncClient(transport=httpx.ASGITransport(app)) as http:
+            return (await http.get(f"http://test{path}")).status_code
+
+    def send(path):
+        if framework in ("fastapi", "django-asgi"):
+            return asyncio.run(send_async(path))
+        with httpx.Client(transport=httpx.WSGITransport(app)) as http:
+            return http.get(f"http://test{path}").status_code
+
+    engine, account = sqlalchemy.create_engine(postgresql.url, poolclass=sqlalchemy.NullPool), secrets.token_hex(8)
+    if framework == "fastapi":
+        (app := fastapi.FastAPI()).get("/")(lambda: respond(fastapi.Response, "status_code"))
+    elif framework == "flask":
+        (app := flask.Flask(__name__)).get("/")(lambda: respond(flask.Response, "status"))
+    else:
+        monkeypatch.setattr(django.conf.settings, "MIDDLEWARE", [])
+        monkeypatch.setattr(django.conf.settings, "ROOT_URLCONF", type("Urls", (), {"urlpatterns": [
+            django.urls.path("", lambda request: respond(django.http.HttpResponse, "status"))]}), raising=False)
+        app = django.core.handlers.wsgi.WSGIHandler() if framework == "django-wsgi" else django.core.handlers.asgi.ASGIHandler()
+    with stacks.expect_report(report, "but responds with the status 402", caplog):
+        assert send("/") == status
+    assert len(postgresql.run(f"select 1 from account where id = '{account}'")) == amount
+    with stacks.expect_report("", "but responds with the status", caplog):  # the next request has not committed
+        assert send("/unknown") == 404
+
+
+@pytest.mark.parametrize("remedy, report", [("select 1", "logged"), ("insert into account values ('{}', 1)", "")])
+def test_a_transaction_reports_an_increment_of_no_row(assent_client, bank, caplog, remedy, report):
+    first = bank.servers[0]
+    engine, missing = sqlalchemy.create_engine(first.url, poolclass=sqlalchemy.NullPool), secrets.token_hex(8)
+    with stacks.expect_report(report, "subtracted from no row of account", caplog):
+        with engine.connect() as connection, assent_client.transaction() as tx:
+            tx.join(first.name, connection)
+            for sql in bank.sql(-1), bank.sql(1).replace(bank.account, missing), remedy.format(missing):
+                connection.exec_driver_sql(sql)
+    bank.check(99, 100)
 
 
 @pytest.mark.parametrize("kind", FRAMEWORKS)
@@ -479,6 +532,50 @@ def test_a_repeatable_call_loses_no_update(participant, has_rival, op):
     assert op == "action" or participant.call(respond_inside(200)) == 200
     assert [participant.call(refund, op) for _ in range(1 + has_rival)] == [500] * has_rival + [200]
     assert participant.read_stored() == (90 if op == "action" else 100) + 5 * has_rival
+
+
+@pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient"])
+@pytest.mark.parametrize("changes, statuses, stored", [
+    ([], [200], 90), (["rival"], [500, 200], 95), (["rival"] * 2, [500, 500, 200], 100),
+    (["before"] * 2, [200], 90), (["inside"] * 2, [500, 200], 90),  # its own change must not fail every repetition
+])
+def test_an_object_that_precedes_the_block_loses_no_update(participant, changes, statuses, stored):
+    async def debit(participant, handle, open_block):
+        row, change = DjangoAccount.objects.using(handle).get(id=participant.account), pending and pending.pop()
+        if change == "rival":
+            participant.server.run(f"update account set balance = balance + 5 where id = '{participant.account}'")
+        elif change == "before":
+            await participant.add(handle, 1)
+        async with open_block():
+            if change == "inside":
+                await participant.add(handle, 1)
+            row.balance -= 10
+            row.save()
+        return 200, {}
+
+    participant.begin()
+    pending = list(changes)
+    assert [participant.call(debit) for _ in statuses] == statuses
+    assert participant.read_stored() == stored
+
+
+@pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient", "fastapi-session-asyncpg"])
+@pytest.mark.parametrize("value, status, is_declared, report", [
+    ("balance + 1", 200, False, "logged"), ("balance + 1", 409, False, ""), ("balance + 1", 200, True, ""), ("7", 200, False, ""),
+])
+def test_an_increment_of_no_row_beside_other_work_is_reported(participant, caplog, value, status, is_declared, report):
+    async def plan(participant, handle, open_block):
+        sql = f"update account set balance = {value} where id = 'unknown'"
+        async with open_block():
+            await participant.add(handle, 10)
+            with assent.outside() if is_declared else contextlib.nullcontext():
+                await resolve(django.db.connections[handle].cursor().execute(sql) if handle == "bank" else handle.execute(
+                    sqlalchemy.text(sql)))
+        return status, {}
+
+    participant.begin()
+    with stacks.expect_report(report, "subtracted from no row of account", caplog):
+        assert participant.call(plan) == status
 
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient"])

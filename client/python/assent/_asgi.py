@@ -17,6 +17,7 @@ from ._call import Request, read_asgi_target
 from ._client import AsyncClient, Client
 from ._errors import Refused
 from ._handler import FinalResponse
+from ._error_responses import watch_request
 from ._joined import JoinedRequest, Stack, record_exception
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, Key, RequiredPaths, read_keys
 from ._scope import Scope as RequestScope
@@ -73,12 +74,16 @@ async def serve_alone(app: ASGIApp, scope: Scope, receive: Receive, send: Send, 
     delayed: list[Message] = []
 
     async def send_after_blocks(message: Message) -> None:
+        if message["type"] == "http.response.start":
+            outcome.note_status(message["status"])
         is_delayed = request_scope.open_blocks and (delayed or message["type"] == "http.response.start")
         delayed.append(message)
         while delayed and not is_delayed:
             await send(delayed.pop(0))
+        if of_call and not delayed and message["type"] == "http.response.body" and not message.get("more_body"):
+            of_call.note_response()
 
-    with watch_asgi_call(scope):
+    with watch_asgi_call(scope), watch_request() as outcome:
         if of_call := get_handler_scope():
             request_scope: RequestScope = of_call
             await app(scope, receive, send_after_blocks)

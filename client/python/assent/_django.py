@@ -119,7 +119,7 @@ class DjangoLocal(Local):
             raise Error("CONFLICT", NO_ROLLBACK)
         # After set_rollback(True) or a caught error, atomic() would roll back without an exception.
         if self.handle.needs_rollback or self.handle.connection is not self.database.connection:
-            raise Error("CONFLICT", ENDED)
+            raise Error("CONFLICT", f"{ENDED}, or set_rollback(True), on the alias {self.handle.alias!r}")
         if self.handle.atomic_blocks[-1:] != [self._atomic]:
             raise Error("CONFLICT", "an atomic() that was entered inside the block is still open")
         is_finished_by_cluster = self._usage.is_shared or (self.database.is_fenced and not self.database.prepared_id)

@@ -15,13 +15,17 @@ from typing import Any
 
 import django
 from django.conf import settings
+from django.core.handlers.asgi import ASGIHandler
+from django.core.signals import request_started
 from django.db import DatabaseError, connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.utils import CursorWrapper
 from django.db.models import Model
 from django.db.utils import ConnectionRouter
+from django.http.response import HttpResponseBase
 
 from ._blocking import is_blocking, run
+from ._error_responses import current_outcome
 from ._errors import Error
 from ._foreign import SERVERS, Server, Watch, has_written, is_insert, query
 from ._handler import current_handler
@@ -205,7 +209,7 @@ def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **option
 def send_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **options: Any) -> Any:
     wrapper = cursor.db
     if usage := blocks.get(wrapper):
-        if usage.held_depth is not None and current_handler.get():
+        if usage.held_depth is not None:
             check_unlock(next(iter(args), ""))
         usage.has_statements = True
         usage.recover(wrapper)
@@ -431,6 +435,27 @@ def close(original: Callable[[Any], object], wrapper: Any) -> object:
     return original(wrapper)
 
 
+def forget_outcome(**_: object) -> None:
+    current_outcome.set(None)
+
+
+def note_response(response: Any) -> None:
+    if (outcome := current_outcome.get()) is not None:
+        outcome.note_status(response.status_code)
+        forget_outcome()
+
+
+def close_response(original: Callable[[Any], None], response: Any) -> None:
+    note_response(response)
+    original(response)
+
+
+def send_response(original: Callable[..., Any], handler: Any, response: Any, send: Any) -> Any:
+    """With ASGI, the response is closed in another context than the view's."""
+    note_response(response)
+    return original(handler, response, send)
+
+
 def replace_method(owner: type, name: str, replacement: Callable[..., Any]) -> None:
     original = vars(owner).get(name)
     if original is None:
@@ -455,3 +480,6 @@ replace_method(BaseDatabaseWrapper, "commit", commit)
 replace_method(BaseDatabaseWrapper, "rollback", roll_back)
 replace_method(BaseDatabaseWrapper, "connect", connect)
 replace_method(BaseDatabaseWrapper, "_close", close)
+replace_method(HttpResponseBase, "close", close_response)
+replace_method(ASGIHandler, "send_response", send_response)
+request_started.connect(forget_outcome)

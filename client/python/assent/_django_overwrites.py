@@ -10,22 +10,30 @@ from django.db.models import Model
 from django.db.models.signals import pre_save
 
 from ._local import find_overwrites
-from ._overwrites import ROWS_MAX, is_comparable
-from ._scope import current
+from ._overwrites import ROWS_MAX, RowKey, is_comparable
+from ._scope import HandlerScope, current
 
 load_instance = vars(Model)["from_db"].__func__
 
 
+def copy_values(model: Any, names: Sequence[str], values: Sequence[object]) -> tuple[RowKey, dict[str, object]]:
+    loaded = {
+        name: copy.deepcopy(value) if isinstance(value, dict | list) else value
+        for name, value in zip(names, values, strict=False)
+    }
+    return (model._meta.db_table, repr(loaded.get(model._meta.pk.attname))), loaded
+
+
 @functools.wraps(load_instance)
 def from_db(model: Any, db: str | None, field_names: Sequence[str], values: Sequence[object], **options: Any) -> Any:
-    if current.get() is not None and db in connections:
-        overwrites = find_overwrites(connections[db].connection)
-        if overwrites is not None and len(overwrites.loaded) < ROWS_MAX:
-            loaded = {
-                name: copy.deepcopy(value) if isinstance(value, dict | list) else value
-                for name, value in zip(field_names, values, strict=False)
-            }
-            overwrites.loaded[model._meta.db_table, repr(loaded.get(model._meta.pk.attname))] = loaded
+    if (scope := current.get()) is not None and db in connections:
+        if (overwrites := find_overwrites(connections[db].connection)) is not None:
+            if len(overwrites.loaded) < ROWS_MAX:
+                key, loaded = copy_values(model, field_names, values)
+                overwrites.loaded[key] = loaded
+        elif isinstance(scope, HandlerScope) and len(scope.loaded) < ROWS_MAX:
+            key, loaded = copy_values(model, field_names, values)
+            scope.loaded[db, key] = loaded
     return load_instance(model, db, field_names, values, **options)
 
 
@@ -35,7 +43,9 @@ def check_save(sender: Any, instance: Any, using: str, update_fields: Collection
     overwrites, meta, values = find_overwrites(connections[using].connection), sender._meta, vars(instance)
     if overwrites is None or (primary_key := values.get(meta.pk.attname)) is None:
         return
-    loaded = overwrites.loaded.get(key := (meta.db_table, repr(primary_key)), {})
+    key = meta.db_table, repr(primary_key)
+    is_early = key not in overwrites.loaded  # then it precedes the block's locks
+    loaded = overwrites.loaded_earlier.pop((using, key), {}) if is_early else overwrites.loaded[key]
     names = [
         field.attname
         for field in meta.concrete_fields
@@ -51,7 +61,7 @@ def check_save(sender: Any, instance: Any, using: str, update_fields: Collection
             rows = rows.select_for_update(no_key=wrapper.features.has_select_for_no_key_update)
         return next(iter(rows.values_list(*names)), None)
 
-    if names and overwrites.needs_check(key):
+    if names and (is_early or overwrites.needs_check(key)):
         overwrites.compare(connections[using], key, [loaded[name] for name in names], read_row)
 
 

@@ -237,7 +237,7 @@ class GuardedBlock:
                 await local.database.begin_discarding()
             try:
                 with scope:
-                    if overwrites := verdict == "RUN" and self._watch_overwrites(handler):
+                    if overwrites := verdict == "RUN" and self._watch_overwrites(handler, outer):
                         await overwrites.lock_rows(local)
                     yield reported
                     await local.flush()
@@ -264,6 +264,8 @@ class GuardedBlock:
                 elif self.expects_change and not may_have_written and has_only_counted_writes(scope, local.owner):
                     warn_once(NO_ROW)
                 check_losses(scope)
+                if self.is_delivered and local.missed_tables and has_work(scope):
+                    local.report_missed_rows() if handler is None else handler.doubt_success(local.report_missed_rows)
             if self._before_commit is not None and verdict == "RUN":
                 await self._before_commit()
             if handler is not None and verdict == "RUN":
@@ -271,12 +273,13 @@ class GuardedBlock:
             else:
                 self._report_idleness()
 
-    def _watch_overwrites(self, handler: Handler | None) -> RepeatableOverwrites | None:
+    def _watch_overwrites(self, handler: Handler | None, outer: Scope | None) -> RepeatableOverwrites | None:
         """The application can protect an action with a lock of its own, unless the commit waits for a response."""
         op = self._call.op
         if not self.is_delivered or not (op in ("compensate", "cancel", "confirm") or (op == "action" and handler)):
             return None
         self._local.watch_overwrites(overwrites := RepeatableOverwrites(self._call.xid, self._call.branch))
+        overwrites.loaded_earlier = outer.loaded if isinstance(outer, HandlerScope) else {}
         return overwrites
 
     async def _judge_no_write(self, scope: Block, cause: NoWrite, is_hidden: bool, handler: Handler | None) -> None:

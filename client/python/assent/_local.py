@@ -21,11 +21,15 @@ from ._late_tasks import watch_connection
 from ._local_settings import LocalSettings
 from ._overwrites import Overwrites
 from ._savepoints import Effect, Markers, find_scope, follow_savepoints, parse_savepoints
-from ._scope import current, get_handler_scope, is_incidental
+from ._scope import current, get_handler_scope, is_incidental, warn_once
 from ._sql_text import calls_routine, has_writing_clause
-from ._unseen_writes import WRITE, TableUsage, check_outside_rows
+from ._unseen_writes import INCREMENT, WRITE, TableUsage, check_outside_rows
 
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
+MISSED = (
+    "a block has added to or subtracted from no row of {}, but commits its other work: check the update's number of "
+    "rows, and raise an exception.  If it may match none, run it in assent.outside()"
+)
 
 # By the id of the driver's connection, the transactions of blocks.
 enlisted: dict[int, "Local"] = {}
@@ -71,14 +75,8 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
             local.has_hidden_write and local.has_written
         ):  # a function's settings also affect later queries
             local.writing_transactions = local.transactions
-        if local.written_tables is not None and (found := WRITE.match(str(sql).lstrip()[:200].lower())):
-            is_update = found[0].startswith("update")
-            if not is_update and not found[0].startswith("delete"):  # the update was the first half of an upsert
-                local.missed_tables.discard(found[1])
-            if is_write or not is_update:
-                local.written_tables[found[1]] = local.written_tables.get(found[1]) or is_update
-            elif "= null" not in str(sql).lower():  # as Django does for the references to a deleted row
-                local.missed_tables.add(found[1])
+        if local.written_tables is not None or local.missed_tables or not is_write:
+            local.note_row_count(str(sql), is_write)
     if commands:
         if (markers := find_markers(driver)) is None:
             follow_savepoints(connection, label(), commands)
@@ -118,6 +116,26 @@ class Local:
         self._earlier_changes: int | None = None
         self.parent: Call | None = None  # a global transaction that may undo this one after its commit
         self.before_commit: dict[object, Callable[[], Awaitable[None]]] = {}  # they follow all other statements
+
+    def note_row_count(self, sql: str, is_write: bool) -> None:
+        """Except in a step, an update of no row counts only if it would have added to a value."""
+        if not (found := WRITE.match(sql.lstrip()[:200].lower())):
+            return
+        table, is_update, written = found[1], found[0].startswith("update"), self.written_tables
+        if not is_update and not found[0].startswith("delete"):  # the update was the first half of an upsert
+            self.missed_tables.discard(table)
+        if is_write or not is_update:
+            if written is not None:
+                written[table] = written.get(table) or is_update
+        elif written is None:
+            if INCREMENT.search(sql.lower().partition("where")[0]) and find_scope() is not None:
+                self.missed_tables.add(table)
+        elif "= null" not in sql.lower():  # as Django does for the references to a deleted row
+            self.missed_tables.add(table)
+
+    def report_missed_rows(self) -> None:
+        for table in sorted(self.missed_tables):
+            warn_once(MISSED.format(table))
 
     def watch_overwrites(self, overwrites: Overwrites) -> None:
         """Only an ORM knows what an update replaces."""

@@ -184,6 +184,7 @@ class LockWatch:
     ) -> None:
         if waiter.is_blocked(connection, relatives, sessions) and not self._has_ended.is_set():
             self._scope.fail(cause)
+            log.warning("%s", cause)  # the handler only sees a cancelled statement
             waiter.cancel(connection)
 
     async def _watch(self) -> None:

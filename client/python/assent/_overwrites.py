@@ -21,7 +21,7 @@ from ._unseen_writes import LOCKING_READ
 if TYPE_CHECKING:
     from ._local import Local
 
-RowKey = tuple[str, object]  # a table and a primary key
+RowKey = tuple[str, str]  # a table, and the repr() of a primary key
 # Takes the framework's connection and whether to lock.  Returns the row's values, or None.
 Reader = Callable[[Any, bool], Sequence[object] | None]
 
@@ -58,9 +58,11 @@ class Overwrites:
 
     def __init__(self) -> None:
         self.loaded: dict[RowKey, dict[str, object]] = {}  # for a framework that does not keep those values
+        self.loaded_earlier: dict[tuple[object, RowKey], dict[str, object]] = {}  # by a handler, before its block
         self.held: set[RowKey] = set()  # the rows that no other transaction can change any more
         self.is_reading = False
         self._locking_reads: set[str] = set()
+        self._initial: dict[RowKey, Sequence[object] | None] = {}  # of locked rows, without the call's own changes
 
     def note_statement(self, sql: object) -> None:
         if isinstance(sql, str) and LOCKING_READ.search(text := sql.lower()):
@@ -71,7 +73,8 @@ class Overwrites:
 
     def compare(self, connection: object, key: RowKey, loaded: Sequence[object], reader: Reader) -> None:
         """An update is about to replace the values `loaded`."""
-        if (stored := self._read_row(connection, key, reader)) is not None and tuple(stored) != tuple(loaded):
+        stored = self._initial.get(key) or self._read_row(connection, key, reader)
+        if stored is not None and tuple(stored) != tuple(loaded):
             self._report_change(key, reader)
 
     def _read_row(self, connection: object, key: RowKey, reader: Reader) -> Sequence[object] | None:
@@ -128,8 +131,8 @@ class RepeatableOverwrites(Overwrites):
     async def lock_rows(self, local: "Local") -> None:
         """Call it before the application's work.  It locks the rows that earlier attempts found changed."""
         self._locked = stale_rows.pop(self._call, {})
-        for key, reader in sorted(self._locked.items(), key=str):
-            await local.call_framework(functools.partial(self._read_row, local.owner, key, reader))
+        for key in sorted(self._locked):
+            await local.call_framework(functools.partial(self._lock_row, local.owner, key))
 
     async def check(self) -> None:
         """Call it before the commit."""
@@ -140,6 +143,9 @@ class RepeatableOverwrites(Overwrites):
         stale_rows[self._call] = self._locked | self._stale
         tables = ", ".join(sorted({table for table, _ in self._stale}))
         raise StaleRows("CONFLICT", f"rows of {tables} have changed since this call loaded them without a lock")
+
+    def _lock_row(self, connection: object, key: RowKey) -> None:
+        self._initial[key] = self._read_row(connection, key, self._locked[key])
 
     def _may_lock(self, table: str) -> bool:
         return True

@@ -31,6 +31,7 @@ from ._errors import Error
 
 if TYPE_CHECKING:
     from ._call import Call
+    from ._overwrites import RowKey
     from ._savepoints import Effect, Markers, Span
     from ._transaction import BaseTransaction
     from ._unseen_writes import Tables
@@ -435,6 +436,7 @@ class HandlerScope(Scope):
         self._has_block = False  # a handler without one may be idempotent in another way
         self._early_write = ""
         self._asks_server = False
+        self.loaded: dict[tuple[object, RowKey], dict[str, object]] = {}  # by alias too; see `Overwrites.loaded`
 
     def add_view(self, view: View) -> None:
         self._views.append(view)
@@ -450,6 +452,11 @@ class HandlerScope(Scope):
         if self._early_write:
             warn_or_refuse(self if self._views else None, self.MESSAGE.format(self._early_write))
 
+    def note_response(self) -> None:
+        """The response has been sent.  A refusal would now lose the write, and the call would still count as done."""
+        self._asks_server |= self.refuses_all
+        self.is_strict = self.refuses_all = False
+
     def is_watching(self) -> bool:
         return self.is_open and (self.refuses_all or self._asks_server)
 
@@ -458,6 +465,7 @@ class HandlerScope(Scope):
             warn_or_refuse(self, self.MESSAGE.format(name))
 
     def record_write(self, name: str) -> None:
+        self.loaded.clear()  # or the handler's own change would fail every repetition
         if self._has_block:
             warn_once(self.MESSAGE.format(name))
         else:

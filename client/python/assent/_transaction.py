@@ -23,6 +23,7 @@ from ._blocking import is_blocking, is_in_event_loop, make_blocking, run, shield
 from ._call import Call, format_headers
 from ._commit_order import CommitOrder
 from ._database import NO_COMMIT
+from ._error_responses import find_outcome
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown
 from ._foreign import read_error_code
 from ._handler import current_handler
@@ -30,7 +31,7 @@ from ._local import Local, is_connector, open_local
 from ._psycopg_hooks import check_hidden_cursors
 from ._resource import check_access, check_kind
 from ._rows import Rows
-from ._savepoints import Markers, check_losses, record_call
+from ._savepoints import Markers, check_losses, has_work, record_call
 from ._scope import (
     SERVICES,
     Block,
@@ -384,6 +385,9 @@ class BaseTransaction:
             else:
                 await self._check_tables(resource, local, is_nested)
         check_losses(self._scope)
+        for _, _, local in self._members:
+            if local.missed_tables and has_work(self._scope):
+                local.report_missed_rows()
         self._committers = [self._members[index] for index in self._commit_order.arrange(is_nested)]
         for branch, _, local in self._committers if self._mode == "AT" else self._members:
             if self._mode == "AT":
@@ -547,6 +551,7 @@ async def run_global(
     record_commit = None if fields.get("parent") else check_inner_block("an inner transaction() without parent=")
     if record_commit is not None:
         check_enclosing_transactions(bool(is_strict))
+    outcome = None if record_commit is None or (scope and scope.is_deliberate) else find_outcome()
     role = Role(is_strict, is_joined or outer is not None, outer)
     tx = await kind._begin(transport, fields, guard_table, role)
     is_nested = bool(fields.get("parent"))
@@ -601,6 +606,8 @@ async def run_global(
     finally:
         if record_commit is not None and tx.state.status in COMMITTED:
             record_commit()
+            if outcome is not None and has_work(tx._scope):
+                outcome.note_commit()
             if is_blocking.get() and f"{__package__}._django_hooks" in sys.modules:
                 from ._django_hooks import watch_enclosing_atomics
 

@@ -18,7 +18,13 @@ from django.http import HttpRequest, HttpResponse
 from django.utils.module_loading import import_string
 from django.views.decorators.csrf import csrf_exempt
 
-from . import Client, Refused, Request, Transaction
+from . import (
+    Client,
+    Refused,
+    Request,
+    Transaction,
+    _django_overwrites,  # noqa: F401  (a participant may load objects before its first block)
+)
 from ._blocking import run
 from ._call import read_asgi_target, read_wsgi_target
 from ._django_caches import watch_caches
@@ -82,6 +88,7 @@ def _wrap_any_view(original: Callable[..., Any], handler: Any, view: Any) -> Any
 
 
 def _close_response(scope: HandlerScope, close: Callable[[], None]) -> None:
+    scope.note_response()
     with watch_call(scope):
         close()
 
