@@ -15,9 +15,9 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from ._blocking import run
 from ._call import Request, read_asgi_target
 from ._client import AsyncClient, Client
+from ._error_responses import watch_request
 from ._errors import Refused
 from ._handler import FinalResponse
-from ._error_responses import watch_request
 from ._joined import JoinedRequest, Stack, record_exception
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, Key, RequiredPaths, read_keys
 from ._scope import Scope as RequestScope

@@ -55,8 +55,8 @@ def find_outcome() -> RequestOutcome:
     """Call it when a block begins.  Flask and Django may have begun the request before assent was imported."""
     flask = sys.modules.get("flask")
     if flask is None or not getattr(flask, "has_request_context", bool)():
-        current_outcome.set(outcome := current_outcome.get() or RequestOutcome())  # which Django's hooks reset
-        return outcome
+        current_outcome.set(found := current_outcome.get() or RequestOutcome())  # which Django's hooks reset
+        return found
 
     def note_response(response: Any) -> Any:
         outcome.note_status(response.status_code)
@@ -64,5 +64,5 @@ def find_outcome() -> RequestOutcome:
 
     if KEY not in flask.request.environ:
         flask.after_this_request(note_response)
-    outcome = flask.request.environ.setdefault(KEY, RequestOutcome())
+    outcome: RequestOutcome = flask.request.environ.setdefault(KEY, RequestOutcome())
     return outcome

@@ -18,13 +18,7 @@ from django.http import HttpRequest, HttpResponse
 from django.utils.module_loading import import_string
 from django.views.decorators.csrf import csrf_exempt
 
-from . import (
-    Client,
-    Refused,
-    Request,
-    Transaction,
-    _django_overwrites,  # noqa: F401  (a participant may load objects before its first block)
-)
+from . import Client, Refused, Request, Transaction
 from ._blocking import run
 from ._call import read_asgi_target, read_wsgi_target
 from ._django_caches import watch_caches
@@ -41,6 +35,7 @@ from ._scope import (
     current,
     enter_scope,
     get_handler_scope,
+    install_hooks,
     watch_asgi_call,
     watch_call,
     watch_wsgi_call,
@@ -141,6 +136,7 @@ def _process_exception(original: Callable[..., Any], handler: Any, exception: Ex
     return original(handler, exception, request)
 
 
+install_hooks("._django_overwrites")  # a participant may load objects before its first block
 replace_method(WSGIHandler, "__call__", _serve_wsgi)
 replace_method(ASGIHandler, "handle", _serve_asgi)
 replace_method(BaseHandler, "make_view_atomic", _wrap_any_view)
