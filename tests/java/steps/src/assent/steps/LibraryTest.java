@@ -40,6 +40,8 @@ import jakarta.persistence.Table;
 import jakarta.persistence.TableGenerator;
 import jakarta.persistence.Version;
 import jakarta.transaction.RollbackException;
+import java.net.HttpURLConnection;
+import java.net.URI;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
@@ -90,6 +92,8 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 import org.springframework.web.client.RestTemplate;
+import org.springframework.web.context.request.RequestContextHolder;
+import org.springframework.web.context.request.ServletRequestAttributes;
 
 /** What Jdbi, MyBatis, Hibernate and Spring do by themselves within a transaction, with {@code assent.strict=all}. */
 class LibraryTest {
@@ -201,7 +205,7 @@ class LibraryTest {
                 "create table offer_tag (offer int, tag text)",
                 "create table contract (id int primary key, terms jsonb, used int)");
         s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a", "assent.strict=all",
-                "shop.scripts=true", "server.forward-headers-strategy=framework");
+                "shop.scripts=true", "server.forward-headers-strategy=framework", "assent.propagation.required=/run/**");
         unit = s.context.getBean(EntityManagerFactory.class);
         entities = SharedEntityManagerCreator.createSharedEntityManager(unit);
         steps = s.context.getBean(Scripts.class);
@@ -539,6 +543,59 @@ class LibraryTest {
                 steps.run(store(tag), 0);
             }));
         }
+    }
+
+    @Test
+    void aStepThatChangesAnEntityOfItsCallerWithAQueryIsReported() {
+        Service.connect(POSTGRESQL).update("insert into offer values (?, 5, 'EUR', 0)", account);
+        String insertOther = "insert into offer values (-?, 5, 'EUR', 0) on conflict do nothing";
+        Code query = () -> s.jdbc().update("update offer set views = views + 1 where id = ?", account);
+        Code insertion = () -> s.jdbc().update("insert into offer select min(id) - 100000, 5, 'EUR', 0 from offer");
+        Code otherEntity = () -> entities.find(Offer.class, -account).views++;
+        Service.connect(POSTGRESQL).update(insertOther, account);
+        Code deletion = () -> {
+            s.jdbc().update(insertOther, account);
+            entities.remove(entities.find(Offer.class, -account));
+        };
+        for (Code change : List.of(query, insertion, otherEntity, deletion)) {
+            assertWarns(s, change == query ? "Offer with a query" : null, () -> s.run(true, () -> {
+                entities.find(Offer.class, account);
+                steps.run(store(change), 0);
+            }));
+        }
+    }
+
+    @Test
+    void anErrorResponseAfterAGlobalCommitIsReported() {
+        for (int status : List.of(200, 402)) {
+            for (boolean isGlobal : List.of(false, true)) {
+                Code handler = () -> s.run(true, () -> {
+                    Shop.run(isGlobal ? () -> steps.run(store(write), 0) : write);
+                    ((ServletRequestAttributes) RequestContextHolder.getRequestAttributes()).getResponse().setStatus(status);
+                });
+                assertWarns(s, isGlobal && status == 402 ? "responds with the status 402" : null, () -> assertEquals(status,
+                        ((HttpURLConnection) URI.create(s.url + "/alone/" + store(handler)).toURL().openConnection())
+                                .getResponseCode()));
+            }
+        }
+    }
+
+    @Test
+    void anIncrementOfNoRowInAGlobalTransactionIsReported() {
+        Code miss = () -> s.jdbc().update("update offer set views = views + 1 where id = 0");
+        Code upsert = () -> {
+            miss.run();
+            s.jdbc().update("insert into offer select min(id) - 100000, 5, 'EUR', 0 from offer");
+        };
+        Service.connect(POSTGRESQL).update("insert into offer values (?, 5, 'EUR', 0)", account);
+        Code assignment = () -> s.jdbc().update("update offer set views = 1 where id = 0");
+        for (Code change : List.of(miss, upsert, assignment)) {
+            assertWarns(s, change == miss ? "subtracted from no row of offer" : null, () -> s.run(true, () -> {
+                steps.run(store(write), 0);
+                change.run();
+            }));
+        }
+        assertWarns(s, null, () -> s.run(true, () -> List.of(write, miss).forEach(Shop::run))); // a local transaction
     }
 
     @Test

@@ -55,7 +55,7 @@ class ParticipantTest {
     /** {@code balance} results unless it is refused, and {@code refusedBalance} otherwise. Without a text it is beyond doubt. */
     private record Situation(String path, String op, String text, long balance, long refusedBalance) {
         boolean isRefusedByAll() {
-            return !path.startsWith("servlet") && !path.equals("functionBefore")
+            return !path.startsWith("servlet") && !path.equals("functionBefore") && !path.equals("halfMiss")
                     && !(path.equals("miss") && op.equals("confirm"));
         }
     }
@@ -72,6 +72,7 @@ class ParticipantTest {
             new Situation("apart", "action", "writes outside", 1, 0),
             new Situation("miss", "action", "changed no row", 0, 0),
             new Situation("miss", "confirm", "changed no row", 0, 0),
+            new Situation("halfMiss", "action", "subtracted from no row of account", 1, 0),
             new Situation("read", "try", "changed no row", 0, 0),
             new Situation("lookup", "action", null, 1, 1),
             new Situation("entity", "action", null, 1, 1),
@@ -128,6 +129,10 @@ class ParticipantTest {
             Code effect = switch (way) {
                 case "apart" -> () -> runMethod(PROPAGATION_REQUIRES_NEW, write);
                 case "miss" -> () -> jdbc.update("update account set balance = 0 where id = -1");
+                case "halfMiss" -> () -> {
+                    write.run();
+                    jdbc.execute("update account set balance = balance - 1 where id = -1");
+                };
                 case "read" -> read;
                 case "entity" -> change;
                 case "entityBefore" -> entities::flush;

@@ -137,7 +137,8 @@ class Shop {
 
     @Bean
     SecurityFilterChain security(HttpSecurity http) throws Exception {
-        return http.authorizeHttpRequests(paths -> paths.requestMatchers("/run/*", "/error").permitAll().anyRequest().denyAll())
+        return http.authorizeHttpRequests(paths -> paths.requestMatchers("/run/*", "/alone/*", "/error").permitAll()
+                .anyRequest().denyAll())
                 .csrf(csrf -> csrf.ignoringRequestMatchers("/run/*")).formLogin(Customizer.withDefaults()).build();
     }
 
@@ -415,7 +416,7 @@ class Shop {
 
     @RestController
     static class Handler {
-        @RequestMapping("/run/{script}")
+        @RequestMapping({"/run/{script}", "/alone/{script}"})
         void handle(@PathVariable("script") int script) {
             runScript(script);
         }

@@ -5,6 +5,7 @@ import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
 import assent.jta.Branch.Ending;
 import assent.jta.internal.EscapeLog;
+import assent.jta.internal.RequestCommits;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.MissingNode;
 import java.lang.System.Logger.Level;
@@ -192,6 +193,11 @@ final class Completion {
         try {
             children.requireVotes();
             vote(writers, readers, late);
+            for (Branch branch : hasGlobalWork(writers) ? branches : List.<Branch>of()) {
+                if (branch.lease != null) {
+                    branch.lease.tables().increments.report(jta.doubtPolicy());
+                }
+            }
             if (needsTwoPhases(writers) && !isDeferred()) {
                 order = nested ? writers : CommitOrder.arrange(writers, jta.unseenWrites());
                 register(writers);
@@ -230,6 +236,9 @@ final class Completion {
                 }
             }
             committed = true;
+            if (!nested && hasGlobalWork(writers)) {
+                RequestCommits.noteCommit(jta.doubtPolicy());
+            }
         } finally { // the readers' locks outlive the commit
             late.forEach(branch -> branch.release(branch.finish(false) == Ending.AS_DECIDED));
             for (Branch branch : readers) {
@@ -256,6 +265,12 @@ final class Completion {
 
     boolean spansServices() {
         return nested || !children.isEmpty();
+    }
+
+    /** Whether its outcome concerns more than a local transaction. */
+    private boolean hasGlobalWork(List<Branch> writers) {
+        return children.hasWrites() || children.hasAnyStep() || needsTwoPhases(writers)
+                && writers.stream().anyMatch(branch -> branch.lease == null || branch.lease.tables().hasChangedRows());
     }
 
     private boolean needsTwoPhases(List<Branch> writers) {

@@ -18,9 +18,12 @@ public enum DoubtfulWork {
     READ_ONLY,
     /** A transaction commits although a commit on one of its connections was refused. */
     REFUSED_COMMITS,
-    /** A guarded action or try uses the database, but changes no row, or a write of a step changes none. */
+    /** A guarded action or try uses the database, but changes no row, or an increment or a step's write changes none. */
     EMPTY_ACTIONS,
-    /** A request reports success after an exception or the guard's refusal, or without the change that needs a transaction. */
+    /**
+     * A request reports success after an exception or the guard's refusal, or without the change that needs a transaction. Or it
+     * reports an error after its commit.
+     */
     FAILED_REQUESTS,
     /** A transactional method has changed data and ends with an exception for which Spring does not roll back. */
     CHECKED_EXCEPTIONS,

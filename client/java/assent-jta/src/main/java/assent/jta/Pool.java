@@ -457,7 +457,7 @@ final class Pool {
 
         private void noteUnsentBatch() throws SQLException {
             String reason = "a batch of statements at " + resource.name() + " was never executed, so the commit lacks it. A "
-                    + "StatelessSession loses its batch if it is closed before the commit";
+                    + "StatelessSession loses its batch if it is closed before the commit, and MyBatis if it writes during it";
             if (jta.isStrict() || transaction.completion.step() != null) {
                 throw new SQLException(reason, "25000");
             } else if (!warnedOfBatch.getAndSet(true)) {

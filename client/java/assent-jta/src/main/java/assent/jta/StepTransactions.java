@@ -13,6 +13,7 @@ import java.sql.SQLException;
 import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
@@ -44,6 +45,11 @@ public final class StepTransactions {
      */
     public record Changes(long written, long modified, boolean missedRows, long missedUpdates, boolean hasOnlyRead) {
         public static final long ALL = (1L << 61) - 1;
+
+        /** The bit of a table without its schema. */
+        public static long hashTable(String table) {
+            return 1L << Math.floorMod(table.toLowerCase(Locale.ROOT).hashCode(), 61);
+        }
     }
 
     /** {@code keys} are those of {@link AssentPropagation}. */

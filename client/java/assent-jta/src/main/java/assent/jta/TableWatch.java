@@ -2,6 +2,7 @@ package assent.jta;
 
 import assent.client.internal.OwnSql;
 import assent.jta.internal.Jdbc;
+import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.StatementWatch;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
@@ -37,8 +38,6 @@ final class TableWatch {
     private static final Pattern SIMPLE_CHANGE = Pattern.compile(Jdbc.LEADING + "(?:update|delete\\s+from)\\s+"
             + "[`\"]?(\\w+)[`\"]?\\s(?!.*\\b(?:select|from|using|join|or)\\b).*?\\bwhere(\\s.*)");
 
-    private static final Pattern TARGET = Pattern.compile(Jdbc.LEADING
-            + "(?:(insert|replace|merge)\\b[\\w\\s]*?\\binto|update|delete\\s+from)\\s+(?:\\S+\\.)?[`\"]?(\\w+)");
     private static final Pattern LOCKS =
             Pattern.compile("(?i)for (?:no key )?update|for share|share mode|(?:un|_)lock\\w*\\s*\\(");
     /** MariaDB and MySQL release shared locks at the prepare, and the locks of a session at its end. */
@@ -53,6 +52,7 @@ final class TableWatch {
             + "'advisory' or mode in ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock') and locktype = 'relation') "
             + "and current_setting('transaction_read_only') = 'off'";
 
+    final MissedIncrements increments = new MissedIncrements();
     private final AssentJta jta;
     private final UnseenWrites unseen;
     private final Session session;
@@ -134,7 +134,9 @@ final class TableWatch {
             return;
         }
         if (transaction.completion.step() != null && (changes || Jdbc.startsWithWrite(sql))) {
-            noteChange(TARGET.matcher(String.valueOf(sql)), changes);
+            noteChange(Jdbc.TARGET.matcher(String.valueOf(sql)), changes);
+        } else if (transaction.completion.step() == null) {
+            increments.noteResult(sql, result);
         }
         boolean takesLock = isQuery && sql != null && LOCKS.matcher(sql).find();
         transaction.countStatement(isQuery && !changes && !takesLock && transaction.completion.isNested() && sql != null
@@ -176,7 +178,7 @@ final class TableWatch {
                 words.addAll(UnseenWrites.listWords(sql));
             }
         } else if (!hidden.isEmpty() && session.isPostgresql()) {
-            Matcher target = TARGET.matcher(sql);
+            Matcher target = Jdbc.TARGET.matcher(sql);
             if (target.lookingAt()) {
                 missedByTriggers.addAll(hidden);
                 targets.add(target.group(2).toLowerCase(Locale.ROOT));
@@ -206,8 +208,7 @@ final class TableWatch {
 
     private void noteChange(Matcher target, boolean foundRows) {
         boolean named = target.lookingAt();
-        long table = named ? 1L << Math.floorMod(target.group(2).toLowerCase(Locale.ROOT).hashCode(), 61)
-                : StepTransactions.Changes.ALL;
+        long table = named ? StepTransactions.Changes.hashTable(target.group(2)) : StepTransactions.Changes.ALL;
         long bit = foundRows ? table : 0;
         boolean missed = !foundRows && named && target.group(1) == null;
         changes = new StepTransactions.Changes(changes.written() | bit,

@@ -65,6 +65,12 @@ public final class EntityManagers {
                 .map(session -> HibernateSupport.findLoadedCollection(session, tables)).filter(Objects::nonNull).toList();
     }
 
+    /** The names of the entities that they have loaded from the tables. */
+    public static List<String> listLoadedEntities(List<Object> sessions, Set<String> tables) {
+        return !BootClasses.HAS_HIBERNATE ? List.of() : sessions.stream()
+                .flatMap(session -> HibernateSupport.listLoadedEntities(session, tables).stream()).toList();
+    }
+
     /** The filters of Hibernate that each of the thread's entity managers has enabled, by its factory. */
     public static Map<Object, Set<String>> listFilters() {
         Map<Object, Set<String>> filters = new HashMap<>();

@@ -6,6 +6,7 @@ import assent.client.internal.OwnSql;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.DoubtPolicy.Refusal;
+import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.WriteRule;
 import assent.spring.steps.StaleEntities;
 import jakarta.persistence.EntityManagerFactory;
@@ -120,6 +121,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         /** Without a route, the name stands for all handlers. */
         private final boolean hasRoute;
         private final Refusal refusal;
+        private final MissedIncrements increments = new MissedIncrements();
         private int openGuards;
         private boolean hasLeftGuard;
         /** Whether the application has run a statement and has changed a row. Its first guard resets both. */
@@ -146,7 +148,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             if (openGuards == 0 && (hasLeftGuard || earlyWriters.contains(name))) {
                 return new SeparateWrite(explainOutsideWrite(), refusal, this);
             }
-            return hasWritten ? null : this;
+            return hasWritten && openGuards == 0 ? null : this;
         }
 
         private String explainOutsideWrite() {
@@ -165,6 +167,13 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         public void noteWrite() {
             mayHaveWritten = true;
             hasWritten |= !isAsking;
+        }
+
+        @Override
+        public void noteResult(String sql, Object result) {
+            if (openGuards > 0) {
+                increments.noteResult(sql, result);
+            }
         }
 
         @Override
@@ -214,7 +223,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
         @Override
         public void prepareCommit(Runnable pending) {
-            if (!hasWritten && TransactionSynchronizationManager.isSynchronizationActive()) {
+            if ((!hasWritten || !increments.isEmpty()) && TransactionSynchronizationManager.isSynchronizationActive()) {
                 flush = pending;
                 TransactionSynchronizationManager.registerSynchronization(this);
             }
@@ -239,10 +248,12 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         }
 
         private void checkChanges() {
-            if (hasRun && !hasWritten && !isAction()) {
+            if (hasWritten) {
+                increments.report(doubts);
+            } else if (hasRun && !isAction()) {
                 doubts.report(DoubtfulWork.EMPTY_ACTIONS, Refusal.IF_LISTED, "the " + op + " at " + name + " has changed no row, "
                         + "unless a function has, but counts as done. Throw to have it repeated");
-            } else if (hasRun && !hasWritten) {
+            } else if (hasRun) {
                 doubts.report(DoubtfulWork.EMPTY_ACTIONS, refusal, "the " + op + " at " + name + " has changed no row, unless a "
                         + "function has, but counts as done, so a rollback runs its compensation. Decline with Guard.Refusal");
             }

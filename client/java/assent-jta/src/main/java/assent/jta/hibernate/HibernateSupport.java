@@ -124,13 +124,29 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
         if (session instanceof SharedSessionContractImplementor hibernate && !tables.isEmpty()) {
             hibernate.getPersistenceContextInternal().forEachCollectionEntry((collection, entry) -> {
                 CollectionPersister persister = entry.getLoadedPersister();
-                if (collection.wasInitialized() && persister != null && Stream.of(persister.getCollectionSpaces())
-                        .anyMatch(name -> tables.contains(name.replaceAll(".*\\.|\"", "").toLowerCase(Locale.ROOT)))) {
+                if (collection.wasInitialized() && persister != null && hasTable(persister.getCollectionSpaces(), tables)) {
                     roles.add(persister.getRole());
                 }
             }, false);
         }
         return roles.stream().findFirst().orElse(null);
+    }
+
+    /** Not part of the API. The names of the entities that the session has loaded from these tables. */
+    public static Set<String> listLoadedEntities(Object session, Set<String> tables) {
+        Set<String> names = new TreeSet<>();
+        if (session instanceof SharedSessionContractImplementor hibernate && !tables.isEmpty()) {
+            Stream.of(hibernate.getPersistenceContextInternal().reentrantSafeEntityEntries())
+                    .map(entry -> entry.getValue().getPersister()).distinct()
+                    .filter(persister -> hasTable(persister.getQuerySpaces(), tables))
+                    .forEach(persister -> names.add(persister.getRootEntityName()));
+        }
+        return names;
+    }
+
+    private static boolean hasTable(Object[] spaces, Set<String> tables) {
+        return Stream.of(spaces)
+                .anyMatch(name -> tables.contains(name.toString().replaceAll(".*\\.|\"", "").toLowerCase(Locale.ROOT)));
     }
 
     /** An application may decorate the manager, so only Hibernate's own platforms are known to lead elsewhere. */

@@ -10,7 +10,7 @@ import java.util.concurrent.ConcurrentHashMap;
 /** Not part of the API. Decides whether doubtful work passes, causes one warning or is refused. */
 public final class DoubtPolicy {
     /** What makes a check refuse. The checks of {@code assent.strict=all} are fixed, because programs work with that setting. */
-    public enum Refusal { BY_ALL, IF_LISTED }
+    public enum Refusal { BY_ALL, IF_LISTED, NEVER }
 
     private final System.Logger log;
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
@@ -46,8 +46,11 @@ public final class DoubtPolicy {
     /** For work that it is too late to refuse. */
     public void warn(DoubtfulWork kind, Refusal refusal, String reason) {
         if (!intended.contains(kind) && warned.add(reason)) {
-            log.log(Level.WARNING, "This may be a mistake, which " + (refusal == Refusal.BY_ALL ? "assent.strict=all"
-                    : "assent.refused=" + kind.formatName()) + " refuses: {0}", kind.explain(reason));
+            log.log(Level.WARNING, "This may be a mistake" + switch (refusal) {
+                case BY_ALL -> ", which assent.strict=all refuses";
+                case IF_LISTED -> ", which assent.refused=" + kind.formatName() + " refuses";
+                case NEVER -> "";
+            } + ": {0}", kind.explain(reason));
         }
     }
 }

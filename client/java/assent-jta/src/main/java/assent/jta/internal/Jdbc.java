@@ -13,6 +13,9 @@ import java.util.regex.Pattern;
 public final class Jdbc {
     /** The white space and comments before a statement. */
     public static final String LEADING = "(?is)(?:\\s++|--[^\\n]*+|/\\*.*?\\*/)*+";
+    /** Its first group is null unless the statement inserts, and its second is the table. */
+    public static final Pattern TARGET = Pattern.compile(LEADING
+            + "(?:(insert|replace|merge)\\b[\\w\\s]*?\\binto|update|delete\\s+from)\\s+(?:\\S+\\.)?[`\"]?(\\w+)");
     private static final Pattern WRITES = Pattern.compile(LEADING + "(?:insert|replace|merge|update|delete)\\b");
     private static final Pattern WRITES_AND_RETURNS = Pattern.compile(
             "(?is)\\b(?:insert|replace|merge|update|delete)\\b.*\\b(?:returning|output)\\b|^\\W*call\\b");

@@ -61,6 +61,7 @@ public final class StatementWatch {
             return observe(server, rule, failBranch, execution);
         }
         Object result = execution.run();
+        rule.noteResult(sql, isWrite && Boolean.FALSE.equals(result) ? (Object) statement.getUpdateCount() : result);
         if (Jdbc.seemsToWrite(sql, result)) {
             judgeWrite(rule, failBranch);
         } else if (!isWrite) {

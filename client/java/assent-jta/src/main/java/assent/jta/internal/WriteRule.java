@@ -20,6 +20,10 @@ public interface WriteRule {
 
     void noteWrite() throws SQLException;
 
+    /** A statement has run. {@code result} is its count of rows if it has one. */
+    default void noteResult(String sql, Object result) {
+    }
+
     /** A query has run that may have written through a function. */
     default void noteUncheckedQuery() {
     }

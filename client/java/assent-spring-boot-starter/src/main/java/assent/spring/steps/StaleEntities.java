@@ -53,6 +53,10 @@ public final class StaleEntities {
                     check.noteFirstWrite(event.getEntity());
                     return false;
                 });
+                events.getEventListenerGroup(EventType.PRE_DELETE).appendListener(event -> {
+                    check.noteDeletion(event.getPersister());
+                    return false;
+                });
             });
         }
     }
@@ -82,23 +86,36 @@ public final class StaleEntities {
         return ((Written) jta.getResource(Written.class)).entities.add(entity);
     }
 
+    private void noteDeletion(EntityPersister persister) {
+        if (jta.isActive() && jta.getResource(CallerEntities.class) instanceof CallerEntities caller) {
+            caller.changedEntities.add(persister.getRootEntityName());
+        }
+    }
+
+    /** A step is about to update this entity. */
+    private void checkCaller(EntityPersister persister, Object id) {
+        if (!jta.isActive() || !(jta.getResource(CallerEntities.class) instanceof CallerEntities caller)) {
+            return;
+        }
+        caller.changedEntities.add(persister.getRootEntityName());
+        if (caller.sessions.stream().anyMatch(each -> each instanceof SharedSessionContractImplementor other
+                && other.getPersistenceContextInternal().containsEntity(other.generateEntityKey(id, persister)))) {
+            caller.doubt.warn("it changes a " + persister.getEntityName() + " that its caller has loaded, and the caller's "
+                    + "entity keeps the old values. Return what the caller needs");
+        }
+    }
+
     /** Returns false, which lets Hibernate proceed. */
     private boolean checkUpdate(PreUpdateEvent event, EntityManagerFactory factory) {
         Object[] loaded = event.getOldState();
-        if (jta.isActive() && jta.getResource(StepScope.Caller.class) instanceof StepScope.Caller caller
-                && caller.sessions().stream().anyMatch(each -> each instanceof SharedSessionContractImplementor other
-                        && other.getPersistenceContextInternal().containsEntity(
-                                other.generateEntityKey(event.getId(), event.getPersister())))) {
-            caller.doubt().warn("it changes a " + event.getPersister().getEntityName() + " that its caller has loaded, and the "
-                    + "caller's entity keeps the old values. Return what the caller needs");
-        }
+        checkCaller(event.getPersister(), event.getId());
         if (!noteFirstWrite(event.getEntity()) || loaded == null) {
             return false;
         }
         EntityPersister persister = event.getPersister();
         SharedSessionContractImplementor session = StoredRows.findSession(event);
         checkMerge(event);
-        if (transactions.hasCalledStep() || StepScope.CALLERS.contains(session)) {
+        if (transactions.hasCalledStep() || CallerEntities.SESSIONS.contains(session)) {
             String field = rows.findOverwrittenField(event, session, false);
             if (field != null) {
                 throw new AssentException("CONFLICT", "the field " + field + " of a " + persister.getEntityName()

@@ -18,12 +18,9 @@ import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
-import java.util.Collections;
-import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
-import java.util.WeakHashMap;
 import java.util.concurrent.ConcurrentHashMap;
 import javax.sql.DataSource;
 import org.springframework.jdbc.CannotGetJdbcConnectionException;
@@ -41,8 +38,6 @@ import org.springframework.util.ClassUtils;
 final class StepScope {
     static final boolean HAS_JPA = ClassUtils.isPresent("org.springframework.orm.jpa.EntityManagerHolder", null)
             && ClassUtils.isPresent("jakarta.persistence.Entity", null);
-    /** The sessions that were open when a step ran. That of open-in-view outlives the transaction. */
-    static final Set<Object> CALLERS = Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
     private static final SQLExceptionSubclassTranslator TRANSLATOR = new SQLExceptionSubclassTranslator();
 
     private final AssentJta jta;
@@ -53,10 +48,6 @@ final class StepScope {
 
     /** {@code resource} is the name of the pool, and {@code catalog} the server's name of the database. */
     record Database(String resource, String catalog, String identity) {
-    }
-
-    /** The resource of a step's transaction if its caller has {@code sessions} with entities. */
-    record Caller(List<Object> sessions, Doubts.Call doubt) {
     }
 
     @FunctionalInterface
@@ -100,11 +91,7 @@ final class StepScope {
         definition.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
         definition.setIsolationLevel(isolation);
         definition.setTimeout(attempt == null ? TransactionDefinition.TIMEOUT_DEFAULT : attempt.countRemainingSeconds());
-        List<Object> sessions = attempt != null && HAS_JPA ? EntityManagers.listHoldingEntities() : List.of();
-        if (!sessions.isEmpty()) {
-            attempt.noteEntities();
-        }
-        CALLERS.addAll(attempt != null && HAS_JPA ? EntityManagers.listSessions() : List.of());
+        CallerEntities caller = attempt != null && HAS_JPA ? CallerEntities.find(attempt, doubt) : null;
         Map<Object, Set<String>> filters = HAS_JPA && !isCallback ? EntityManagers.listFilters() : Map.of();
         // The work must neither read the stale entities of open-in-view nor commit changes that no compensation knows.
         Map<Object, Object> views = HAS_JPA ? EntityManagers.unbindViews() : Map.of();
@@ -115,8 +102,8 @@ final class StepScope {
             T result;
             try {
                 transactions.enter(attempt, doubt);
-                if (!sessions.isEmpty()) {
-                    jta.putResource(Caller.class, new Caller(sessions, doubt));
+                if (caller != null) {
+                    caller.watchStep(jta, transactions);
                 }
                 result = work.run();
                 doubt.noteResult(result);
@@ -127,10 +114,8 @@ final class StepScope {
             }
             manager.commit(status);
             Mappers.clearCaches();
-            if (!sessions.isEmpty()) {
-                EntityManagers.listLoadedCollections(sessions, attempt.listWrittenTables(doubt)).forEach(role ->
-                        doubt.warnUnlessRefused(DoubtfulWork.CACHES, "it writes to the table of " + role + ", which its caller "
-                                + "has loaded and still sees unchanged. Return what the caller needs, or refresh the owner"));
+            if (caller != null) {
+                caller.reportStaleEntities();
             }
             return result;
         } finally {

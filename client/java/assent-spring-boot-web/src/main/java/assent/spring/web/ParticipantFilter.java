@@ -1,6 +1,7 @@
 package assent.spring.web;
 
 import assent.client.internal.HandlerWatch;
+import assent.jta.internal.RequestCommits;
 import jakarta.servlet.FilterChain;
 import jakarta.servlet.ServletException;
 import jakarta.servlet.http.HttpServletRequest;
@@ -12,7 +13,8 @@ import org.springframework.web.filter.OncePerRequestFilter;
 
 /**
  * Watches the servlet that gets a participant's call, such as Jersey's. Other filters, such as a session's, may write freely. In
- * Spring MVC, {@link ParticipantInterceptor} replaces this watch with one that knows the route.
+ * Spring MVC, {@link ParticipantInterceptor} replaces this watch with one that knows the route. The response of any request
+ * is also compared with its {@link RequestCommits}.
  */
 final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
     private final HandlerWatch.Factory watches;
@@ -45,13 +47,17 @@ final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
     protected void doFilterInternal(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
             throws ServletException, IOException {
         watchCall(request, null);
-        try {
+        int status = HttpServletResponse.SC_INTERNAL_SERVER_ERROR;
+        RequestCommits commits = RequestCommits.watchThread();
+        try (commits) {
             chain.doFilter(request, response);
+            status = response.getStatus();
             if (!request.isAsyncStarted()) {
                 checkStatus(response);
             }
         } finally {
             HandlerWatch.CURRENT.remove();
+            commits.checkStatus(status);
         }
     }
 }

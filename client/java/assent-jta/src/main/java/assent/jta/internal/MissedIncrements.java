@@ -1,0 +1,45 @@
+package assent.jta.internal;
+
+import assent.jta.DoubtfulWork;
+import java.util.Arrays;
+import java.util.Locale;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+
+/** Not part of the API. The tables in which an update such as {@code balance = balance - 30} has matched no row. */
+public final class MissedIncrements {
+    private static final Pattern INCREMENT = Pattern.compile("\\b(\\w++)[`\"]?\\s*=\\s*\\(?(?:\\w+\\.)?[`\"]?\\1[`\"]?\\s*[-+]");
+
+    private final Set<String> tables = new TreeSet<>();
+
+    /** {@code result} is a statement's count of rows, or the counts of a batch. */
+    public void noteResult(String sql, Object result) {
+        boolean hasMissed = result instanceof Number count && count.longValue() == 0
+                || result instanceof int[] counts && Arrays.stream(counts).anyMatch(each -> each == 0);
+        if (sql == null || !hasMissed && tables.isEmpty()) {
+            return;
+        }
+        String text = sql.toLowerCase(Locale.ROOT);
+        Matcher target = Jdbc.TARGET.matcher(text);
+        if (!target.lookingAt()) {
+            return;
+        }
+        if (target.group(1) != null) { // the update was the first half of an upsert
+            tables.remove(target.group(2));
+        } else if (hasMissed && INCREMENT.matcher(text).find()) {
+            tables.add(target.group(2));
+        }
+    }
+
+    public boolean isEmpty() {
+        return tables.isEmpty();
+    }
+
+    /** Call it if other work commits. Throws if that is to be refused. */
+    public void report(DoubtPolicy doubts) {
+        tables.forEach(table -> doubts.report(DoubtfulWork.EMPTY_ACTIONS, DoubtPolicy.Refusal.IF_LISTED, "an update has added to "
+                + "or subtracted from no row of " + table + ", but the other work commits. Check the number of rows, and throw"));
+    }
+}
