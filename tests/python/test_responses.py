@@ -481,6 +481,23 @@ def test_a_transaction_reports_an_increment_of_no_row(assent_client, bank, caplo
     bank.check(99, 100)
 
 
+@pytest.mark.parametrize("missing", [0, 1])
+@pytest.mark.parametrize("has_other_work", [False, True])
+def test_the_row_counts_of_drivers_decide_both_warnings(assent_client, bank, caplog, missing, has_other_work):
+    def transfer():
+        with assent_client.transaction() as tx:
+            for index, (server, connection) in enumerate(zip(bank.servers, bank.connections)):
+                tx.join(server.name, connection)
+                is_missed = index == missing or not has_other_work
+                connection.cursor().execute(bank.sql(1).replace(bank.account, "unknown") if is_missed else bank.sql(1))
+            return "", 402
+
+    (app := flask.Flask(__name__)).get("/")(transfer)
+    with stacks.expect_report("logged" * has_other_work, "subtracted from no row of account", caplog):
+        assert app.test_client().get("/").status_code == 402
+    assert ("but responds with the status 402" in caplog.text) == has_other_work
+
+
 @pytest.mark.parametrize("kind", FRAMEWORKS)
 def test_a_successful_action_without_a_write_is_reported(participant, caplog):
     async def declare(participant, handle, open_block):

@@ -105,6 +105,7 @@ class Local:
         self.usage: TableUsage | None = None
         self.settings: LocalSettings | None = None  # of a joined request
         self.has_called_routine = self.has_written = False  # the second includes the first
+        self.driver_writes = 0  # of a branch without a framework: the statements that have changed rows
         self.has_statements = False  # of the application, through a framework
         self.has_hidden_write = False  # a query may have written, through a routine or a WITH clause
         self.transactions = 0  # of the handler of a joined request, in which each is only a savepoint
@@ -237,6 +238,24 @@ class Local:
             self.usage.on_write = record_write
             self.usage.on_routine = functools.partial(setattr, self, "has_hidden_write", True)
         self._earlier_changes = database.count_changes()
+
+    def count_driver_writes(self) -> None:
+        """Follow the row counts of a branch, unless the hooks of a framework do that."""
+        if self.has_framework or (markers := self.markers) is None:
+            return
+
+        def note_miss(sql: str) -> None:
+            self.driver_writes -= 1
+            self.note_row_count(sql, False)
+
+        def observe(sql: str) -> None:
+            observe_tables(sql)
+            if (found := WRITE.match(sql.lstrip()[:200].lower())) and not found[1].startswith("assent_"):
+                self.driver_writes += 1
+                self.note_row_count(sql, True)
+                self.database.on_empty_result = functools.partial(note_miss, sql)
+
+        observe_tables, markers.observe = markers.observe, observe
 
     def may_have_written(self) -> bool:
         """In a way that is not among the effects.  Call it before the guard's own writes."""

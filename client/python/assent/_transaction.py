@@ -386,7 +386,7 @@ class BaseTransaction:
                 await self._check_tables(resource, local, is_nested)
         check_losses(self._scope)
         for _, _, local in self._members:
-            if local.missed_tables and has_work(self._scope):
+            if local.missed_tables and self._has_work():
                 local.report_missed_rows()
         self._committers = [self._members[index] for index in self._commit_order.arrange(is_nested)]
         for branch, _, local in self._committers if self._mode == "AT" else self._members:
@@ -508,6 +508,10 @@ class BaseTransaction:
         elif state.status != "ROLLED_BACK":
             log.error("the hooks of %r do not run, because it is %s", self.xid, state.outcome or state.status)
 
+    def _has_work(self) -> bool:
+        members = [*self._released, *(member.local for member in self._members)]
+        return has_work(self._scope) or any(local.driver_writes for local in members)
+
     def _count_writes(self) -> int:
         return sum(local.usage.writes for _, _, local in self._members if local.usage is not None)
 
@@ -606,7 +610,7 @@ async def run_global(
     finally:
         if record_commit is not None and tx.state.status in COMMITTED:
             record_commit()
-            if outcome is not None and has_work(tx._scope):
+            if outcome is not None and tx._has_work():
                 outcome.note_commit()
             if is_blocking.get() and f"{__package__}._django_hooks" in sys.modules:
                 from ._django_hooks import watch_enclosing_atomics
@@ -656,6 +660,7 @@ class AsyncTransaction(BaseTransaction):
         await local.database.mark()
         local.markers = Markers(local.database, local.owner, resource, self._guard_table, self._scope)
         self._tables.watch(local, resource).locks = locks
+        local.count_driver_writes()
         local.is_working = True
         self._incomplete -= 1
 
