@@ -761,6 +761,23 @@ def test_a_callback_loses_no_update_and_a_step_reports_one(shop, client, caplog,
     assert runs == [10, -10] + [-10] * (rival != "none")
 
 
+@for_kinds(["fastapi-psycopg-postgresql", "wsgi-psycopg-postgresql"])
+def test_a_step_reports_the_loss_of_an_update_that_has_not_committed_yet(shop, client, caplog):
+    def change(handle):
+        row = DjangoAccount.objects.using("steps").get(id=shop.account) if shop.is_django else handle.get(Account, shop.account)
+        row.balance += 10
+        if shop.is_django:
+            row.save()
+
+    shop.inside["saga"] = change
+    with stacks.expect_report("logged", "a step overwrites a row of account", caplog):
+        with concurrent.futures.ThreadPoolExecutor() as pool, shop.server.connect() as rival, client.transaction():
+            rival.execute("update account set balance = balance + 5 where id = %s", [shop.account])
+            pool.submit(lambda: (until(lambda: shop.server.run("select 1 from pg_locks where not granted"), "the step waits"),
+                                 rival.commit()))
+            shop.send((shop.saga, 0))
+
+
 class Car(stacks.Base):
     __tablename__ = "car"
     id: orm.Mapped[str] = orm.mapped_column(primary_key=True)

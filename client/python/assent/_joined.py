@@ -20,7 +20,7 @@ from ._deferred import DeferredTransaction
 from ._errors import Error, OutcomeUnknown, Refused
 from ._handler import UnsuccessfulResponse, classify_exception
 from ._lock_waits import LockWatch
-from ._overwrites import RequestOverwrites
+from ._overwrites import LOST_IN_REQUEST, Overwrites
 from ._propagation import (
     OUTSIDE_HEADER,
     REFUSAL_HEADER,
@@ -124,7 +124,7 @@ class JoinedRequest:
                 for _, resource, local in tx._members:
                     await tx._tables.inspect(local, resource, self._request.method not in SAFE_METHODS)
                     if self._unseen_writes != "allow":
-                        local.watch_overwrites(RequestOverwrites(await list_views(local)))
+                        local.watch_overwrites(Overwrites(await list_views(local), LOST_IN_REQUEST))
                 tx._tables.policy = self._unseen_writes
                 tx._tables.check_listeners(one for member in tx._members for one in member.local.list_listeners())
                 tx._tables.add_unseen(self._request.headers.get(TABLES_HEADER))

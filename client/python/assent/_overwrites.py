@@ -1,7 +1,7 @@
 """Finds the lost updates of steps and callbacks, which run concurrently and outside the locks of their callers.
 
-Before an ORM updates a row that it has loaded without a lock, the row is read again.  If it has changed, a callback is
-repeated with that row locked from the start.  A step or joined request cannot be repeated, so it causes a warning.
+Before an ORM updates a row that it has loaded without a lock, the row is locked and read again.  If it has changed, a
+callback is repeated with that row locked from the start.  A step or joined request cannot be repeated, so it warns.
 """
 
 import datetime
@@ -54,9 +54,11 @@ class StaleRows(Error):
 
 
 class Overwrites:
-    """Of the local transaction of a step."""
+    """Of the local transaction of a step or joined request."""
 
-    def __init__(self) -> None:
+    def __init__(self, views: Container[str] = (), warning: str = LOST) -> None:
+        """A lock on one of the database's `views` might fail the transaction."""
+        self._views, self._warning = views, warning
         self.loaded: dict[RowKey, dict[str, object]] = {}  # for a framework that does not keep those values
         self.loaded_earlier: dict[tuple[object, RowKey], dict[str, object]] = {}  # by a handler, before its block
         self.held: set[RowKey] = set()  # the rows that no other transaction can change any more
@@ -81,42 +83,18 @@ class Overwrites:
         self.held.add(key)
         self.is_reading = True
         try:
-            return reader(connection, self._may_lock(key[0]) and key[0] not in unlockable)
+            return reader(connection, key[0].lower() not in self._views and key[0] not in unlockable)
         except Exception as error:
             if read_error_code(error) == UNSUPPORTED:
                 unlockable.add(key[0])  # for the cluster's next attempt
+            elif read_error_code(error.__cause__ or error) == RECORD_CHANGED:
+                self._report_change(key, reader)
             raise
         finally:
             self.is_reading = False
 
-    def _may_lock(self, table: str) -> bool:
-        """A reader also locks where it could not see the latest row otherwise."""
-        return False
-
     def _report_change(self, key: RowKey, reader: Reader) -> None:
-        warn_once(LOST.format(key[0]))
-
-
-class RequestOverwrites(Overwrites):
-    """A joined request knows its database's `views`, so it can lock the other rows without a risk of failing."""
-
-    def __init__(self, views: Container[str]) -> None:
-        super().__init__()
-        self._views = views
-
-    def _read_row(self, connection: object, key: RowKey, reader: Reader) -> Sequence[object] | None:
-        try:
-            return super()._read_row(connection, key, reader)
-        except Exception as error:
-            if read_error_code(error.__cause__ or error) == RECORD_CHANGED:
-                self._report_change(key, reader)
-            raise
-
-    def _may_lock(self, table: str) -> bool:
-        return table.lower() not in self._views
-
-    def _report_change(self, key: RowKey, reader: Reader) -> None:
-        warn_once(LOST_IN_REQUEST.format(key[0]))
+        warn_once(self._warning.format(key[0]))
 
 
 class RepeatableOverwrites(Overwrites):
@@ -146,9 +124,6 @@ class RepeatableOverwrites(Overwrites):
 
     def _lock_row(self, connection: object, key: RowKey) -> None:
         self._initial[key] = self._read_row(connection, key, self._locked[key])
-
-    def _may_lock(self, table: str) -> bool:
-        return True
 
     def _report_change(self, key: RowKey, reader: Reader) -> None:
         self._stale[key] = reader

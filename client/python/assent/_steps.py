@@ -54,6 +54,7 @@ from ._step_databases import (
     store_rounding,
 )
 from ._transaction import BaseTransaction
+from ._unseen_writes import list_views
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -359,7 +360,8 @@ class Steps:
             block = GuardedBlock(work.local, self._table, make_plain(call), before_commit=before_commit)
             block.report_no_write = functools.partial(report_no_write, declaration, work)
             work.local.written_tables = {}
-            work.local.watch_overwrites(overwrites or Overwrites())
+            if overwrites is not None:
+                work.local.watch_overwrites(overwrites)
             block.expects_change = declaration.expects_change()
             block.keeps_empty_work = declaration.always_compensates
             block.register = register and functools.partial(register, work.local)
@@ -403,6 +405,8 @@ class Steps:
         async def register(local: Local) -> Call:
             if (identity := await read_identity(local.database, self._table)) is None:
                 raise MissingIdentity
+            if local.has_framework:
+                local.watch_overwrites(Overwrites(await list_views(local) if local.database.KINDS else ()))
             execution._payload["identity"] = identity
             execution._payload |= await local.read_schemas()
             step_scope.step = await tx._register_step(execution)

@@ -43,6 +43,7 @@ import jakarta.transaction.RollbackException;
 import java.net.HttpURLConnection;
 import java.net.URI;
 import java.sql.Connection;
+import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.time.Instant;
@@ -56,6 +57,7 @@ import java.util.SortedSet;
 import java.util.TimeZone;
 import java.util.TreeSet;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.FutureTask;
 import java.util.function.Consumer;
@@ -596,6 +598,23 @@ class LibraryTest {
             }));
         }
         assertWarns(s, null, () -> s.run(true, () -> List.of(write, miss).forEach(Shop::run))); // a local transaction
+    }
+
+    @Test
+    void aStepReportsTheLossOfAnUpdateThatHasNotCommittedYet() {
+        assertWarns(s, "that another transaction", () -> {
+            try (Connection rival = DriverManager.getConnection(POSTGRESQL)) {
+                rival.setAutoCommit(false);
+                rival.createStatement().execute("update account set balance = balance + 5 where id = " + account);
+                CompletableFuture<Void> committed = CompletableFuture.runAsync(() -> Shop.run(() -> {
+                    Service.await("the step's wait", () -> !Service.connect(POSTGRESQL)
+                            .queryForList("select 1 from pg_locks where not granted").isEmpty());
+                    rival.commit();
+                }));
+                s.run(true, () -> steps.run(store(() -> entities.find(Shop.Account.class, account).balance++), 0));
+                committed.join();
+            }
+        });
     }
 
     @Test

@@ -125,7 +125,8 @@ public final class StaleEntities {
             }
         } else if (jta.getResource(Overwrites.class) instanceof Overwrites overwrites && !persister.isVersioned()
                 && !overwrites.holds(persister.getEntityName(), event.getId()) && !isLocked(event.getEntity(), session)
-                && rows.findOverwrittenField(event, session, overwrites.isCallback()) != null) {
+                && rows.findOverwrittenField(event, session,
+                        overwrites.isCallback() || !rows.isView(persister, session)) != null) {
             Object id = event.getId();
             overwrites.recordLoss(persister.getEntityName(), id, () -> rows.readRow(persister, id, SharedEntityManagerCreator
                     .createSharedEntityManager(factory).unwrap(SharedSessionContractImplementor.class), true));

@@ -1,12 +1,17 @@
 package assent.spring.steps;
 
+import assent.client.internal.OwnSql;
 import jakarta.persistence.EntityManagerFactory;
 import java.lang.reflect.Method;
 import java.sql.Blob;
 import java.sql.Clob;
+import java.sql.Connection;
+import java.sql.PreparedStatement;
+import java.sql.SQLException;
 import java.time.temporal.Temporal;
 import java.util.Calendar;
 import java.util.Date;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -31,9 +36,11 @@ import org.springframework.util.ReflectionUtils;
 /** Compares an entity's row with the values that Hibernate loaded from it. This class is loaded only if Hibernate is present. */
 final class StoredRows {
     private static final Method GET_SESSION = ClassUtils.getMethod(PreUpdateEvent.class, "getSession");
+    private static final String FIND_VIEW = "select 1 from information_schema.views where lower(table_name) = lower(?)";
 
     private final Reader reader;
     private final Set<EntityPersister> unlockable = ConcurrentHashMap.newKeySet();
+    private final Map<EntityPersister, Boolean> views = new ConcurrentHashMap<>();
 
     /** Runs a query so that it sees the latest rows, as far as the pool allows. */
     interface Reader {
@@ -66,6 +73,27 @@ final class StoredRows {
             }
             throw e;
         }
+    }
+
+    /** A step cannot be repeated, so it must know beforehand whether a lock may fail. */
+    boolean isView(EntityPersister persister, SharedSessionContractImplementor session) {
+        Boolean known = views.get(persister);
+        if (known != null) {
+            return known;
+        }
+        String table = persister.getQuerySpaces()[0].toString().replaceAll(".*\\.|[\"`]", "");
+        Connection connection = session.getJdbcCoordinator().getLogicalConnection().getPhysicalConnection();
+        try {
+            views.put(persister, OwnSql.GUARD.run(() -> {
+                try (PreparedStatement query = connection.prepareStatement(FIND_VIEW)) {
+                    query.setString(1, table);
+                    return query.execute() && query.getResultSet().next();
+                }
+            }));
+        } catch (SQLException e) {
+            throw new JDBCException("cannot tell whether " + table + " is a view", e);
+        }
+        return views.get(persister);
     }
 
     /** Null unless the update writes a field that has changed since the entity was loaded. */
