@@ -595,6 +595,25 @@ def test_an_increment_of_no_row_beside_other_work_is_reported(participant, caplo
         assert participant.call(plan) == status
 
 
+@pytest.mark.parametrize("kind", ["flask-driver-psycopg", "fastapi-owned-aiomysql", "flask-owned-psycopg"])
+@pytest.mark.parametrize("op, hits, status, report", [
+    ("action", [True], 200, ""), ("action", [False], 409, ""), ("action", [False], 200, "action or try has changed no row"),
+    ("action", [True, False], 200, "subtracted from no row"), ("compensate", [False], 200, "compensate has used the database"),
+])
+def test_the_row_counts_of_a_guarded_driver_are_checked(participant, caplog, op, hits, status, report):
+    async def plan(participant, handle, open_block):
+        async with open_block():
+            for is_hit in hits:
+                await resolve((await resolve(participant.connection.cursor())).execute(
+                    f"update account set balance = balance + 1 where id = '{participant.account * is_hit}'"))
+        return status, {}
+
+    participant.begin()
+    assert op == "action" or participant.call(respond_inside(200)) == 200
+    with stacks.expect_report("logged" * bool(report), report or "no row", caplog):
+        assert participant.call(plan, op) == status
+
+
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient"])
 def test_an_advisory_lock_that_ends_before_the_commit_is_reported(participant, caplog):
     async def plan(participant, handle, open_block):

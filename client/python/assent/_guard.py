@@ -227,6 +227,8 @@ class GuardedBlock:
                     local.record_writes(scope.effects[-1])
                     if enclosing is not None:
                         self._note_tables = functools.partial(enclosing.note_commit, scope.tables)
+                elif self.is_delivered:
+                    local.count_driver_writes()
                 is_try = self._call.op == "try"  # which its cancel undoes
                 if not is_try and scope.tx is not None and scope.tx._mode != "TCC":
                     self._record_commit = check_inner_block("the connection of a guard or message")
@@ -257,6 +259,8 @@ class GuardedBlock:
             self._has_written = earlier_writes is not None and await local.count_writes() > earlier_writes
             local.runs_hooks = verdict == "RUN" or not self._has_written  # they would announce discarded work
             may_have_written = local.may_have_written()
+            if verdict == "RUN" and self.is_delivered and (report := self._find_missed_rows(scope)):
+                report() if handler is None else handler.doubt_success(report)
             await self._finish(verdict)
             if verdict == "RUN":
                 if cause := explain_no_write(scope, local.owner):
@@ -264,8 +268,6 @@ class GuardedBlock:
                 elif self.expects_change and not may_have_written and has_only_counted_writes(scope, local.owner):
                     warn_once(NO_ROW)
                 check_losses(scope)
-                if self.is_delivered and local.missed_tables and has_work(scope):
-                    local.report_missed_rows() if handler is None else handler.doubt_success(local.report_missed_rows)
             if self._before_commit is not None and verdict == "RUN":
                 await self._before_commit()
             if handler is not None and verdict == "RUN":
@@ -281,6 +283,17 @@ class GuardedBlock:
         self._local.watch_overwrites(overwrites := RepeatableOverwrites(self._call.xid, self._call.branch))
         overwrites.loaded_earlier = outer.loaded if isinstance(outer, HandlerScope) else {}
         return overwrites
+
+    def _find_missed_rows(self, scope: Block) -> Callable[[], None] | None:
+        """Return what reports them.  Call it before the guard's own writes."""
+        local = self._local
+        if has_work(scope) or local.driver_writes:
+            return local.report_missed_rows if local.missed_tables else None
+        if not local.has_driver_miss or scope.has_declared_work or local.before_commit:
+            return None
+        if FIRST_STATES[self._call.op] != TRIED:
+            return functools.partial(warn_once, IDLE_CALLBACK.format(self._call.op))
+        return functools.partial(warn_once, NO_CHANGE) if local.parent else None
 
     async def _judge_no_write(self, scope: Block, cause: NoWrite, is_hidden: bool, handler: Handler | None) -> None:
         """No statement has reported a write that remains.  With `is_hidden`, a query may have made one."""

@@ -105,7 +105,8 @@ class Local:
         self.usage: TableUsage | None = None
         self.settings: LocalSettings | None = None  # of a joined request
         self.has_called_routine = self.has_written = False  # the second includes the first
-        self.driver_writes = 0  # of a branch without a framework: the statements that have changed rows
+        self.driver_writes = 0  # without a framework: the statements that have changed rows
+        self.has_driver_miss = False  # one has changed none
         self.has_statements = False  # of the application, through a framework
         self.has_hidden_write = False  # a query may have written, through a routine or a WITH clause
         self.transactions = 0  # of the handler of a joined request, in which each is only a savepoint
@@ -240,22 +241,33 @@ class Local:
         self._earlier_changes = database.count_changes()
 
     def count_driver_writes(self) -> None:
-        """Follow the row counts of a branch, unless the hooks of a framework do that."""
-        if self.has_framework or (markers := self.markers) is None:
-            return
+        """Follow the row counts of a branch or guarded call, unless the hooks of a framework do that."""
 
         def note_miss(sql: str) -> None:
             self.driver_writes -= 1
+            self.has_driver_miss = True
             self.note_row_count(sql, False)
 
-        def observe(sql: str) -> None:
-            observe_tables(sql)
+        def count(sql: str) -> None:
             if (found := WRITE.match(sql.lstrip()[:200].lower())) and not found[1].startswith("assent_"):
                 self.driver_writes += 1
                 self.note_row_count(sql, True)
                 self.database.on_empty_result = functools.partial(note_miss, sql)
 
-        observe_tables, markers.observe = markers.observe, observe
+        async def precede(sql: str, is_executed: bool) -> None:
+            if is_executed:
+                count(sql)
+
+        def observe(observe_tables: Callable[[str], object], sql: str) -> None:
+            observe_tables(sql)
+            count(sql)
+
+        if self.has_framework:
+            return
+        if self.markers is None:
+            self.database.intercept_statements(precede)
+        else:
+            self.markers.observe = functools.partial(observe, self.markers.observe)
 
     def may_have_written(self) -> bool:
         """In a way that is not among the effects.  Call it before the guard's own writes."""
