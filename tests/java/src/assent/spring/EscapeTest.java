@@ -507,8 +507,18 @@ class EscapeTest {
                 entities.find(Account.class, other).balance += 1;
                 key.set("bank-a");
             });
+            run(context, () -> {
+                key.set("bank-a");
+                entities.createQuery("select count(a) from " + Account.class.getName() + " a").getSingleResult();
+                key.set("bank-b");
+                entities.createNativeQuery("update account set balance = balance + 1 where id = " + account).executeUpdate();
+                key.set("bank-a");
+                entities.find(Account.class, other);
+                key.set("bank-b");
+                entities.find(Account.class, account).balance += 1;
+            });
         }
-        assertEquals(List.of(-5L, 5L), World.balances(account));
+        assertEquals(List.of(-5L, 7L), World.balances(account));
         assertEquals(1, World.balance(POSTGRESQL, other));
     }
 }

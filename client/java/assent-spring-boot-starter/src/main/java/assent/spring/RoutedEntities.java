@@ -5,12 +5,16 @@ import jakarta.persistence.EntityManagerFactory;
 import java.lang.ref.Reference;
 import java.lang.ref.ReferenceQueue;
 import java.lang.ref.WeakReference;
+import java.lang.reflect.Proxy;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.hibernate.HibernateException;
+import org.hibernate.Version;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.event.service.spi.EventListenerRegistry;
+import org.hibernate.event.spi.AbstractEvent;
 import org.hibernate.event.spi.EventType;
 import org.hibernate.event.spi.PersistContext;
 import org.hibernate.event.spi.PersistEvent;
@@ -65,7 +69,25 @@ final class RoutedEntities implements PersistEventListener {
         }
     }
 
+    /** Before version 6.4, Hibernate keeps the connection of a query for the next statement, which would ignore the router. */
+    private static <T> void releaseConnectionBefore(EventType<T> type, EventListenerRegistry events) {
+        Class<T> listener = type.baseListenerInterface();
+        events.getEventListenerGroup(type).prependListener(listener.cast(Proxy.newProxyInstance(listener.getClassLoader(),
+                new Class<?>[] {listener}, (self, method, args) -> {
+                    if (method.getDeclaringClass() == Object.class) {
+                        return method.invoke(type, args);
+                    }
+                    ((AbstractEvent) args[0]).getSession().getJdbcCoordinator().afterStatementExecution();
+                    return null;
+                })));
+    }
+
     private void listen(EventListenerRegistry events) {
+        if (Version.getVersionString().matches("6\\.[0-3]\\..*")) {
+            Stream.of(EventType.LOAD, EventType.AUTO_FLUSH, EventType.FLUSH, EventType.INIT_COLLECTION, EventType.PERSIST,
+                    EventType.SAVE, EventType.SAVE_UPDATE, EventType.MERGE, EventType.REFRESH, EventType.LOCK)
+                    .forEach(type -> releaseConnectionBefore(type, events));
+        }
         events.getEventListenerGroup(EventType.PERSIST).prependListener(this);
         events.getEventListenerGroup(EventType.POST_LOAD).appendListener(event -> recordOrigin(event.getEntity()));
         events.getEventListenerGroup(EventType.PRE_INSERT).appendListener(event -> checkTarget(event.getEntity()));
