@@ -124,7 +124,7 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
         if (session instanceof SharedSessionContractImplementor hibernate && !tables.isEmpty()) {
             hibernate.getPersistenceContextInternal().forEachCollectionEntry((collection, entry) -> {
                 CollectionPersister persister = entry.getLoadedPersister();
-                if (collection.wasInitialized() && persister != null && hasTable(persister.getCollectionSpaces(), tables)) {
+                if (collection.wasInitialized() && persister != null && hasTable(listTables(persister), tables)) {
                     roles.add(persister.getRole());
                 }
             }, false);
@@ -142,6 +142,15 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
                     .forEach(persister -> names.add(persister.getRootEntityName()));
         }
         return names;
+    }
+
+    /** The method's return type differs in Hibernate 6.2. */
+    private static Object[] listTables(CollectionPersister persister) {
+        try {
+            return (Object[]) CollectionPersister.class.getMethod("getCollectionSpaces").invoke(persister);
+        } catch (ReflectiveOperationException e) {
+            throw new IllegalStateException("assent does not support this version of Hibernate", e);
+        }
     }
 
     private static boolean hasTable(Object[] spaces, Set<String> tables) {
