@@ -190,10 +190,12 @@ final class Completion {
         List<Branch> readers = new ArrayList<>();
         List<Branch> order = List.of();
         Deque<Branch> late = new ArrayDeque<>();
+        boolean isGlobal;
         try {
             children.requireVotes();
             vote(writers, readers, late);
-            for (Branch branch : hasGlobalWork(writers) ? branches : List.<Branch>of()) {
+            isGlobal = hasGlobalWork(writers);
+            for (Branch branch : isGlobal ? branches : List.<Branch>of()) {
                 if (branch.lease != null) {
                     branch.lease.tables().increments.report(jta.doubtPolicy());
                 }
@@ -236,7 +238,7 @@ final class Completion {
                 }
             }
             committed = true;
-            if (!nested && hasGlobalWork(writers)) {
+            if (!nested && isGlobal) {
                 RequestCommits.noteCommit(jta.doubtPolicy());
             }
         } finally { // the readers' locks outlive the commit
