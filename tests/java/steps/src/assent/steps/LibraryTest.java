@@ -153,6 +153,14 @@ class LibraryTest {
         public int used;
     }
 
+    @Entity
+    @Table(name = "total")
+    static class Total {
+        @Id
+        int id;
+        long balance;
+    }
+
     /** Unlike the steps of {@link Shop.Stock}, it has no {@code @Transactional}. */
     static class Scripts {
         @SagaStep(name = "script", compensate = "undo")
@@ -180,6 +188,12 @@ class LibraryTest {
             return entities.find(Contract.class, id);
         }
 
+        @SagaStep(compensate = "undo")
+        public Terms findTerms(int script, int id) {
+            Shop.runScript(script);
+            return entities.find(Contract.class, id).terms;
+        }
+
         @SagaStep(compensate = "unsort")
         public void sort(int script, SortedSet<String> names) {
             Shop.runScript(script);
@@ -201,11 +215,16 @@ class LibraryTest {
     @BeforeAll
     static void start() throws Exception {
         CLIENT.post("/resource/bank-a/test", Map.of());
+        openAccount(POSTGRESQL); // creates the table
         Service.connect(POSTGRESQL).batchUpdate("create table ticket (id bigint primary key, version int)",
                 "create table ticket_id (name text primary key, n bigint)", "insert into ticket values (-1, 0)",
                 "create table offer (id int primary key, cents bigint, currency text, views int)",
                 "create table offer_tag (offer int, tag text)",
-                "create table contract (id int primary key, terms jsonb, used int)");
+                "create table contract (id int primary key, terms jsonb, used int)",
+                "create view total as select id, sum(balance)::bigint as balance from account group by id",
+                "create function write_total() returns trigger language plpgsql as "
+                        + "'begin update account set balance = new.balance where id = new.id; return new; end'",
+                "create trigger write_total instead of update on total for each row execute function write_total()");
         s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a", "assent.strict=all",
                 "shop.scripts=true", "server.forward-headers-strategy=framework", "assent.propagation.required=/run/**");
         unit = s.context.getBean(EntityManagerFactory.class);
@@ -490,6 +509,8 @@ class LibraryTest {
         JdbcTemplate other = Service.connect(POSTGRESQL);
         other.update("insert into contract values (?, '{\"freeKm\": 1}', 0)", account);
         assertWarns(s, "Contract.terms", () -> s.run(true, () -> steps.findContract(store(write), account).terms.freeKm++));
+        assertWarns(s, "Contract.terms", () -> s.run(true, () -> steps.findTerms(store(write), account).freeKm++));
+        assertWarns(s, null, () -> s.run(true, () -> steps.findTerms(store(write), account)));
         for (int use : List.of(0, 1)) {
             assertWarns(s, use == 0 ? null : "Contract.used", () -> s.run(true, () -> {
                 Contract contract = steps.findContract(store(write), account);
@@ -498,6 +519,28 @@ class LibraryTest {
                 entities.merge(contract);
             }));
         }
+    }
+
+    @Test
+    void aStepThatFailsAfterARequestIsReported() throws Exception {
+        try (Service alone = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "shop.scripts=true",
+                "assent.propagation.services=", "assent.propagation.required=")) {
+            Code request = () -> alone.call(alone, () -> add(1));
+            Consumer<Code> run = work -> alone.run(true, () -> alone.context.getBean(Scripts.class).run(store(work), 0));
+            assertWarns(alone, null, () -> run.accept(request));
+            assertWarns(alone, "and then failed", () -> assertRefused("declined", () -> run.accept(() -> {
+                request.run();
+                Integer.parseInt("declined");
+            })));
+        }
+        assertEquals(4, readBalance(POSTGRESQL, account));
+    }
+
+    /** PostgreSQL refuses a lock on it. */
+    @Test
+    void aStepUpdatesAView() {
+        s.run(true, () -> steps.run(store(() -> entities.find(Total.class, account).balance += 5), 0));
+        assertEquals(5, readBalance(POSTGRESQL, account));
     }
 
     @Test

@@ -35,6 +35,7 @@ import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.boot.web.servlet.ServletRegistrationBean;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
+import org.springframework.http.HttpMethod;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.security.config.annotation.web.builders.HttpSecurity;
@@ -46,7 +47,9 @@ import org.springframework.transaction.support.TransactionTemplate;
 import org.springframework.web.bind.annotation.ExceptionHandler;
 import org.springframework.web.bind.annotation.PathVariable;
 import org.springframework.web.bind.annotation.PostMapping;
+import org.springframework.web.bind.annotation.RequestMapping;
 import org.springframework.web.bind.annotation.RestController;
+import org.springframework.web.client.RestTemplate;
 
 /** A handler with {@code Guard.handle} gets each call twice, on HikariCP and on a pool of assent. */
 class ParticipantTest {
@@ -89,8 +92,11 @@ class ParticipantTest {
         private final JdbcTemplate jdbc;
         private final EntityManager entities;
         private final PlatformTransactionManager manager;
+        private final RestTemplate http;
 
-        Participant(JdbcTemplate jdbc, EntityManagerFactory unit, PlatformTransactionManager manager) throws SQLException {
+        Participant(JdbcTemplate jdbc, EntityManagerFactory unit, PlatformTransactionManager manager, RestTemplate http)
+                throws SQLException {
+            this.http = http;
             this.jdbc = jdbc;
             this.entities = SharedEntityManagerCreator.createSharedEntityManager(unit);
             this.manager = manager;
@@ -100,6 +106,11 @@ class ParticipantTest {
         @Bean
         static SecurityFilterChain permitAll(HttpSecurity http) throws Exception {
             return http.csrf(csrf -> csrf.disable()).build();
+        }
+
+        @Bean
+        static RestTemplate http() {
+            return new RestTemplate();
         }
 
         @Bean
@@ -162,6 +173,21 @@ class ParticipantTest {
             });
         }
 
+        @PostMapping("/action/sends/{method}/{status}")
+        void send(@PathVariable("method") String method, @PathVariable("status") int status, HttpServletRequest request,
+                HttpServletResponse response) throws Exception {
+            response.setStatus(Guard.unsigned(jdbc.getDataSource()).handle("POST", "/", request::getHeader, null, (own, call) -> {
+                http.execute("http://127.0.0.1:" + request.getLocalPort() + "/other", HttpMethod.valueOf(method), null, null);
+                if (status == 409) {
+                    throw new Guard.Refusal("no funds");
+                }
+            }));
+        }
+
+        @RequestMapping("/other")
+        void receive() {
+        }
+
         /** Another transaction adds {@code rival} after the handler's lookup. */
         @PostMapping("/action/stale/{rival}/{id}")
         String debit(@PathVariable("rival") int rival, @PathVariable("id") int id, HttpServletRequest request) throws Exception {
@@ -210,7 +236,7 @@ class ParticipantTest {
                 .properties("assent.nodes=" + Service.NODES, "server.port=" + port, "server.shutdown=immediate",
                         "spring.datasource.url=" + POSTGRESQL, "assent.strict=" + strict,
                         list == null ? "assent.intended="
-                                : "assent." + list + "=separate-writes,empty-actions,failed-requests,locks")
+                                : "assent." + list + "=separate-writes,empty-actions,failed-requests,locks,sent-requests")
                 .run()) {
             if (jta) {
                 checkRoutesWithoutTransaction(port);
@@ -221,6 +247,9 @@ class ParticipantTest {
                 check(port, situation, doubtful && refuses, doubtful && !refuses);
             }
             checkFailedCallback(port);
+            checkRequest(port, "POST", 200, List.of());
+            checkRequest(port, "GET", 409, List.of());
+            checkRequest(port, "POST", 409, "intended".equals(list) ? List.of() : List.of(true));
             check(port, new Situation("stale/0", "action", null, -1, -1), false, false);
             check(port, new Situation("stale/5", "action", "Account.balance", "refused".equals(list) ? 0 : 4, 10),
                     "refused".equals(list), list == null);
@@ -242,6 +271,13 @@ class ParticipantTest {
         assertEquals(warned ? List.of(true) : List.of(),
                 warnings.stream().map(each -> each.contains("" + situation.text)).toList(), found);
         assertEquals(refused ? situation.refusedBalance : situation.balance, readBalance(POSTGRESQL, account), found);
+    }
+
+    private static void checkRequest(int port, String method, int status, List<Boolean> expected) {
+        List<String> warnings = collectWarnings("assent.spring", "This may be", () -> assertEquals(status,
+                send(port, UUID.randomUUID().toString(), "action", "sends/" + method, status).statusCode()));
+        assertEquals(expected, warnings.stream().map(each -> each.contains("request to 127.0.0.1:" + port + " and")).toList(),
+                warnings.toString());
     }
 
     /** The warning may follow the response. */

@@ -32,7 +32,9 @@ public enum DoubtfulWork {
     /** The commit writes the changes of a session that the application has closed without a flush. */
     CLOSED_SESSIONS,
     /** The choice of a schema or database outlasts its connection, or it or a filter of Hibernate does not reach a step. */
-    SCHEMAS;
+    SCHEMAS,
+    /** A step or a guarded action fails after it has sent a request that takes no part in its transaction. */
+    SENT_REQUESTS;
 
     /** Not part of the API. Its name in a property. */
     public String formatName() {

@@ -9,7 +9,6 @@ import java.util.HashMap;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
@@ -63,14 +62,11 @@ record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Object[]> 
                 && isChanged(holder, DirtyValues::hasChanges));
     }
 
-    /** Adds the entities that the thread's sessions hold. */
-    static void collectEntities(Set<Object> entities) {
-        for (Object each : EntityManagers.listSessions()) {
-            if (each instanceof SessionImplementor session) {
-                Stream.of(session.getPersistenceContextInternal().reentrantSafeEntityEntries())
-                        .forEach(entry -> entities.add(entry.getKey()));
-            }
-        }
+    /** Those that the thread's sessions hold. */
+    static List<Object> listEntities() {
+        return EntityManagers.listSessions().stream().filter(SessionImplementor.class::isInstance)
+                .flatMap(each -> Stream.of(((SessionImplementor) each).getPersistenceContextInternal()
+                        .reentrantSafeEntityEntries())).map(Map.Entry::getKey).toList();
     }
 
     /** Spring's exception for one of JPA or Hibernate, and otherwise null. */

@@ -53,10 +53,13 @@ public final class EntityManagers {
                 .map(holder -> ((EntityManagerHolder) holder).getEntityManager().getDelegate()).toList();
     }
 
-    /** Those that may have entities. */
-    public static List<Object> listHoldingEntities() {
-        return listSessions().stream()
-                .filter(session -> !(BootClasses.HAS_HIBERNATE && HibernateSupport.isEmpty(session))).toList();
+    /** The entities that they hold, if the provider is Hibernate. */
+    public static List<Object> listEntities() {
+        return BootClasses.HAS_HIBERNATE ? ChangedSessions.listEntities() : List.of();
+    }
+
+    public static boolean mayHoldEntities(Object session) {
+        return !(BootClasses.HAS_HIBERNATE && HibernateSupport.isEmpty(session));
     }
 
     /** The roles of the collections that these sessions have loaded from the tables. */

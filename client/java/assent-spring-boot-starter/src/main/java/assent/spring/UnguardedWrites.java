@@ -9,6 +9,7 @@ import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.WriteRule;
 import assent.spring.steps.StaleEntities;
+import assent.spring.web.SentRequests;
 import jakarta.persistence.EntityManagerFactory;
 import java.sql.SQLException;
 import java.util.Collections;
@@ -131,6 +132,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         private boolean isAsking;
         private boolean mayHaveWritten;
         private Runnable flush;
+        private SentRequests requests;
+        private boolean hasEffectReturned;
         private int guardStatus = 200;
         /** Those of open-in-view that precede the guard, until their first update. A lock does not refresh them. */
         private final Set<Object> earlierEntities = Collections.newSetFromMap(new IdentityHashMap<>(2));
@@ -189,16 +192,27 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                 hasWritten = false;
                 if (BootClasses.HAS_HIBERNATE && BootClasses.HAS_JPA) {
                     watchUpdates();
-                    ChangedSessions.collectEntities(earlierEntities);
+                    earlierEntities.addAll(ChangedSessions.listEntities());
                 }
             }
-            openGuards++;
+            if (openGuards++ == 0) {
+                requests = SentRequests.watchThread();
+                hasEffectReturned = false;
+            }
         }
 
         @Override
         public void leaveGuard() {
-            openGuards--;
             hasLeftGuard = true;
+            if (--openGuards > 0) {
+                return;
+            }
+            requests.close();
+            if (isAction() && !hasEffectReturned) {
+                requests.report(service -> doubts.warn(DoubtfulWork.SENT_REQUESTS, Refusal.NEVER, "the " + op + " at " + name
+                        + " has sent a request to " + service + " and then failed. No compensation undoes that request, and a "
+                        + "retry repeats it. If it can have changed data, make it a branch of its own"));
+            }
         }
 
         @Override
@@ -223,6 +237,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
         @Override
         public void prepareCommit(Runnable pending) {
+            hasEffectReturned = true;
             if ((!hasWritten || !increments.isEmpty()) && TransactionSynchronizationManager.isSynchronizationActive()) {
                 flush = pending;
                 TransactionSynchronizationManager.registerSynchronization(this);

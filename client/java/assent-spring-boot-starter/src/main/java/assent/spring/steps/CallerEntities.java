@@ -30,8 +30,9 @@ final class CallerEntities {
 
     /** Call it before the step's transaction begins. Returns null if the caller has no entities. */
     static CallerEntities find(StepTransactions.Attempt attempt, Doubts.Call doubt) {
-        SESSIONS.addAll(EntityManagers.listSessions());
-        List<Object> sessions = EntityManagers.listHoldingEntities();
+        List<Object> open = EntityManagers.listSessions();
+        SESSIONS.addAll(open);
+        List<Object> sessions = open.stream().filter(EntityManagers::mayHoldEntities).toList();
         if (sessions.isEmpty()) {
             return null;
         }

@@ -4,6 +4,7 @@ import assent.client.AssentException;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.Doubt;
+import assent.jta.internal.DoubtPolicy;
 import java.lang.System.Logger.Level;
 import java.util.List;
 import java.util.Set;
@@ -107,6 +108,15 @@ final class Doubts {
 
     Call openCallback(StepMethod step, boolean compensates) {
         return new Call(step, false, false, compensates);
+    }
+
+    /** The step has failed after a request outside the transaction. */
+    void warnOfRequest(StepMethod step, String service) {
+        if (!step.alwaysCompensates && !isReviewed(step)) {
+            jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, DoubtPolicy.Refusal.NEVER, "the step " + step.name + " has sent "
+                    + "a request to " + service + " and then failed, so it is not compensated. If that request can have "
+                    + "changed data, declare alwaysCompensate, or list the service in assent.propagation.services");
+        }
     }
 
     private void report(StepMethod step, String reason) {

@@ -2,6 +2,7 @@ package assent.spring.steps;
 
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
+import assent.spring.EntityManagers;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.Transient;
@@ -47,9 +48,11 @@ final class StepEntities {
     record Returned(Map<List<Object>, List<Value>> byRow) {
         void addValues(List<Value> values, ListableBeanFactory beans) {
             Map<Object, List<Object>> keys = new IdentityHashMap<>();
+            Map<Class<?>, Optional<EntityManagerFactory>> units = new HashMap<>();
             for (Value value : values) {
                 List<Object> key = keys.computeIfAbsent(value.entity, entity -> Arrays.asList(entity.getClass(),
-                        findUnit(entity, beans).map(unit -> unit.getPersistenceUnitUtil().getIdentifier(entity)).orElse(null)));
+                        units.computeIfAbsent(entity.getClass(), type -> findUnit(entity, beans))
+                                .map(unit -> unit.getPersistenceUnitUtil().getIdentifier(entity)).orElse(null)));
                 byRow.computeIfAbsent(key, same -> new ArrayList<>()).add(value);
             }
         }
@@ -83,10 +86,25 @@ final class StepEntities {
         return () -> requireSaved(values, "a method of the step " + step.name, "was given", beans);
     }
 
-    /** So is an entity that a step returns, although the caller may expect that its commit writes it. */
-    static void watchResult(StepMethod step, Object result, ListableBeanFactory beans, AssentJta jta) {
-        List<Value> values = listValues(new Object[] {result instanceof Optional<?> optional ? optional.orElse(null) : result},
-                DEPTH_MAX);
+    /** Call it in the step's transaction. Returns its entities that have the result as an embedded, converted or JSON value. */
+    static List<Object> findOwners(Object result) {
+        Object part = unwrap(result);
+        if (part == null || part instanceof Enum || part.getClass().isAnnotationPresent(Entity.class)
+                || Comparison.isPlatformClass(part.getClass()) && !(part instanceof Map || part instanceof Collection)) {
+            return List.of();
+        }
+        return EntityManagers.listEntities().stream()
+                .filter(entity -> listValues(new Object[] {entity}, 0).stream().anyMatch(value -> value.before == part)).toList();
+    }
+
+    private static Object unwrap(Object result) {
+        return result instanceof Optional<?> optional ? optional.orElse(null) : result;
+    }
+
+    /** The returned entity and the {@code owners} are detached, although the caller may expect that its commit writes them. */
+    static void watchResult(StepMethod step, Object result, List<Object> owners, ListableBeanFactory beans, AssentJta jta) {
+        List<Value> values = listValues(new Object[] {unwrap(result)}, DEPTH_MAX);
+        listValues(owners.toArray(), DEPTH_MAX).stream().filter(value -> value.before == unwrap(result)).forEach(values::add);
         if (!values.isEmpty() && TransactionSynchronizationManager.isSynchronizationActive()) {
             if (jta.isActive()) {
                 if (jta.getResource(Returned.class) == null) {

@@ -8,10 +8,13 @@ import assent.jta.AssentJta;
 import assent.jta.StepTransactions;
 import assent.spring.DescribedDataSource;
 import assent.spring.web.ErrorResponses;
+import assent.spring.web.SentRequests;
 import assent.spring.web.SpringInternals;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import io.agroal.api.AgroalDataSource;
+import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import org.aopalliance.intercept.MethodInvocation;
 import org.springframework.aop.ProxyMethodInvocation;
@@ -72,7 +75,8 @@ final class StepRunner {
     Object runStep(BoundStep step, MethodInvocation call) throws Throwable {
         StepMethod method = step.method;
         StepTransactions.Attempt attempt = transactions.begin(method.name);
-        try {
+        SentRequests requests = attempt == null ? null : SentRequests.watchThread();
+        try (requests) {
             prepare(step);
             if (attempt == null) {
                 return runAlone(step, call);
@@ -85,6 +89,7 @@ final class StepRunner {
             String owner = register(step, attempt, arguments);
             Doubts.Call doubt = doubts.openStep(method, true);
             int isolation = method.isolation != ISOLATION_DEFAULT ? method.isolation : attempt.findIsolation(ISOLATION_DEFAULT);
+            List<Object> owners = new ArrayList<>();
             Object result = scope.runStep(attempt, isolation, doubt, () -> {
                 if (StepScope.enterGuard(step, owner, attempt.branch(), "try") != Guard.Verdict.RUN) {
                     throw new AssentException("TXN_DECIDED", "the step " + method.name + " does not run, because transaction "
@@ -104,16 +109,20 @@ final class StepRunner {
                     if (method.keepsResult()) {
                         attempt.keepResult(json.encodeResult(method, value));
                     }
+                    if (StepScope.HAS_JPA) {
+                        owners.addAll(StepEntities.findOwners(value));
+                    }
                 }
                 return value;
             });
             if (StepScope.HAS_JPA) {
-                StepEntities.watchResult(method, result, settings.beans(), jta);
+                StepEntities.watchResult(method, result, owners, settings.beans(), jta);
             }
             attempt.succeed();
             return result;
         } catch (Throwable e) {
             if (attempt != null) {
+                requests.report(service -> doubts.warnOfRequest(method, service));
                 attempt.fail(e instanceof ErrorResult ? ": " + e.getMessage() : "", e);
             }
             if (e instanceof ErrorResult error) {

@@ -70,7 +70,7 @@ public final class AssentFeignCapability implements Capability {
         }
     }
 
-    private static URI parse(String url) {
+    static URI parse(String url) {
         return URI.create(ILLEGAL.matcher(url).replaceAll(found -> "%%%02X".formatted((int) found.group().charAt(0))));
     }
 

@@ -1,9 +1,11 @@
 package assent.spring.web;
 
 import java.lang.reflect.Proxy;
+import java.net.URI;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
+import java.util.function.Supplier;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.http.client.ClientHttpRequest;
@@ -16,7 +18,10 @@ import org.springframework.web.client.RestTemplate;
 import org.springframework.web.reactive.function.client.ExchangeFilterFunction;
 import org.springframework.web.reactive.function.client.WebClient;
 
-/** Adds the interceptor to each bean that is an HTTP client or builds one. */
+/**
+ * Adds the interceptor to each bean that is an HTTP client or builds one. Any interceptor makes a client buffer its requests, so
+ * an application that lists no services gets only the {@link Observer}.
+ */
 final class HttpClientPostProcessor implements BeanPostProcessor {
     private static final Class<?> TEMPLATE_BUILDER = findClass(
             "org.springframework.boot.web.client.RestTemplateBuilder", "org.springframework.boot.restclient.RestTemplateBuilder");
@@ -26,23 +31,41 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
 
     /** Resolved late, so that the beans behind it are post-processed too. */
     private final ObjectProvider<AssentHttpInterceptor> interceptor;
+    final Observer observer;
 
+    /** {@code interceptor} is null if no services are listed. */
     HttpClientPostProcessor(ObjectProvider<AssentHttpInterceptor> interceptor) {
         this.interceptor = interceptor;
+        this.observer = new Observer(interceptor);
+    }
+
+    /** Within a transaction, the interceptor lets a request join or reports it. */
+    record Observer(ObjectProvider<AssentHttpInterceptor> interceptor) implements ClientHttpRequestInitializer {
+        @Override
+        public void initialize(ClientHttpRequest request) {
+            noteRequest(request.getMethod().name(), request::getURI);
+        }
+
+        void noteRequest(String method, Supplier<URI> uri) {
+            if (SentRequests.isWatched(method)
+                    && (interceptor == null || !interceptor.getObject().propagation().hasTransaction())) {
+                SentRequests.noteRequest(uri.get());
+            }
+        }
     }
 
     @Override
     public Object postProcessBeforeInitialization(Object bean, String name) {
         if (bean instanceof RestTemplate template) {
-            install(template, interceptor.getObject());
+            install(template);
             return template;
         }
         if (TEMPLATE_BUILDER != null && TEMPLATE_BUILDER.isInstance(bean)) { // an application may replace either list
-            Object builder = extend(bean, "additionalInterceptors", interceptor.getObject());
-            return extend(builder, "additionalCustomizers", createCustomizer(interceptor.getObject()));
+            Object builder = interceptor == null ? bean : extend(bean, "additionalInterceptors", interceptor.getObject());
+            return extend(builder, "additionalCustomizers", createCustomizer());
         }
-        Object processed = HAS_REST_CLIENT ? RestClients.process(bean, interceptor) : bean;
-        return HAS_WEB_CLIENT ? WebClients.process(processed, interceptor) : processed;
+        Object processed = HAS_REST_CLIENT ? RestClients.process(bean, observer) : bean;
+        return HAS_WEB_CLIENT ? WebClients.process(processed, observer) : processed;
     }
 
     private static Object extend(Object builder, String method, Object element) {
@@ -50,14 +73,14 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
                 List.of(element));
     }
 
-    private static Object createCustomizer(AssentHttpInterceptor ours) {
+    private Object createCustomizer() {
         Class<?> type = findClass(TEMPLATE_BUILDER.getPackageName() + ".RestTemplateCustomizer");
         return Proxy.newProxyInstance(type.getClassLoader(), new Class<?>[] {type}, (self, method, args) -> {
             if (method.getName().equals("customize")) {
-                install((RestTemplate) args[0], ours);
+                install((RestTemplate) args[0]);
                 return null;
             }
-            return method.getName().equals("equals") ? self == args[0] : method.invoke(ours, args);
+            return method.getName().equals("equals") ? self == args[0] : method.invoke(this, args);
         });
     }
 
@@ -65,7 +88,14 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
      * {@code setInterceptors()} may remove ours at any later time. Each request passes the initializers before it reads the
      * list of interceptors, so one of them puts it back. A template whose list is emptied is meant to stay without any.
      */
-    private static void install(RestTemplate template, AssentHttpInterceptor ours) {
+    private void install(RestTemplate template) {
+        if (!template.getClientHttpRequestInitializers().contains(observer)) {
+            template.getClientHttpRequestInitializers().add(observer);
+        }
+        if (interceptor == null) {
+            return;
+        }
+        AssentHttpInterceptor ours = interceptor.getObject();
         List<ClientHttpRequestInterceptor> all = new ArrayList<>(template.getInterceptors());
         add(all, ours);
         template.setInterceptors(all);
@@ -91,23 +121,34 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
 
     /** Spring has them since 6.1. */
     private static final class RestClients {
-        static Object process(Object bean, ObjectProvider<AssentHttpInterceptor> interceptor) {
+        static Object process(Object bean, Observer observer) {
             if (bean instanceof RestClient.Builder builder) {
-                return builder.requestInterceptors(all -> add(all, interceptor.getObject()));
+                builder.requestInitializer(observer);
+                if (observer.interceptor != null) {
+                    builder.requestInterceptors(all -> add(all, observer.interceptor.getObject()));
+                }
+            } else if (bean instanceof RestClient client && observer.interceptor != null) {
+                return ((RestClient.Builder) process(client.mutate(), observer)).build();
             }
-            return bean instanceof RestClient client
-                    ? client.mutate().requestInterceptors(all -> add(all, interceptor.getObject())).build() : bean;
+            return bean;
         }
     }
 
     /** A reactive request may be sent by any thread, which has no transaction. Those that show one are refused. */
     private static final class WebClients {
-        static Object process(Object bean, ObjectProvider<AssentHttpInterceptor> interceptor) {
+        static Object process(Object bean, Observer observer) {
             if (bean instanceof WebClient.Builder builder) {
-                return builder.filters(all -> all.add(0, createFilter(interceptor.getObject())));
+                builder.filters(all -> all.add(0, (request, next) -> {
+                    observer.noteRequest(request.method().name(), request::url);
+                    return next.exchange(request);
+                }));
+                if (observer.interceptor != null) {
+                    builder.filters(all -> all.add(0, createFilter(observer.interceptor.getObject())));
+                }
+            } else if (bean instanceof WebClient client && observer.interceptor != null) {
+                return ((WebClient.Builder) process(client.mutate(), observer)).build();
             }
-            return bean instanceof WebClient client
-                    ? client.mutate().filters(all -> all.add(0, createFilter(interceptor.getObject()))).build() : bean;
+            return bean;
         }
 
         private static ExchangeFilterFunction createFilter(AssentHttpInterceptor interceptor) {

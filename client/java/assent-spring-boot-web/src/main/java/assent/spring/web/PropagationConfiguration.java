@@ -67,11 +67,6 @@ public class PropagationConfiguration {
                     bind(environment).services());
         }
 
-        @Bean
-        static HttpClientPostProcessor assentHttpClientPostProcessor(ObjectProvider<AssentHttpInterceptor> interceptor) {
-            return new HttpClientPostProcessor(interceptor);
-        }
-
         @Configuration(proxyBeanMethods = false)
         @Conditional(CallsServices.class)
         @ConditionalOnClass(name = "feign.Capability")
@@ -80,6 +75,25 @@ public class PropagationConfiguration {
             @ConditionalOnMissingBean
             AssentFeignCapability assentFeignCapability(AssentHttpInterceptor interceptor) {
                 return new AssentFeignCapability(interceptor);
+            }
+        }
+    }
+
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnClass(name = "org.springframework.web.client.RestTemplate")
+    static class Clients {
+        @Bean
+        static HttpClientPostProcessor assentHttpClientPostProcessor(ObjectProvider<AssentHttpInterceptor> interceptor,
+                Environment environment) {
+            return new HttpClientPostProcessor(bind(environment).services().isEmpty() ? null : interceptor);
+        }
+
+        @Configuration(proxyBeanMethods = false)
+        @ConditionalOnClass(name = {"feign.Capability", "org.springframework.web.client.RestTemplate"})
+        static class Feign {
+            @Bean
+            FeignObserver assentFeignObserver(HttpClientPostProcessor clients) {
+                return new FeignObserver(clients.observer);
             }
         }
     }
