@@ -1,5 +1,6 @@
 package assent.steps;
 
+import static assent.steps.Service.MARIADB;
 import static assent.steps.Service.POSTGRESQL;
 import static assent.steps.Service.openAccount;
 import static assent.steps.Service.readBalance;
@@ -24,7 +25,9 @@ import java.net.http.HttpResponse;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.logging.Level;
 import java.util.logging.Logger;
@@ -93,6 +96,7 @@ class ParticipantTest {
         private final EntityManager entities;
         private final PlatformTransactionManager manager;
         private final RestTemplate http;
+        private final Set<Integer> rivals = ConcurrentHashMap.newKeySet();
 
         Participant(JdbcTemplate jdbc, EntityManagerFactory unit, PlatformTransactionManager manager, RestTemplate http)
                 throws SQLException {
@@ -197,6 +201,18 @@ class ParticipantTest {
                     .handle("POST", "/", request::getHeader, null, (connection, call) -> account.balance--);
         }
 
+        /** The rival comes after the lookup of the effect. */
+        @PostMapping("/action/race/{id}")
+        String race(@PathVariable("id") int id, HttpServletRequest request) throws Exception {
+            return "status " + Guard.unsigned(jdbc.getDataSource()).handle("POST", "/", request::getHeader, null, (own, call) -> {
+                entities.find(Shop.Account.class, id).balance--;
+                if (rivals.add(id)) {
+                    Service.connect(own.getMetaData().getURL().contains("postgresql") ? POSTGRESQL : MARIADB)
+                            .update("update account set balance = balance + 5 where id = ?", id);
+                }
+            });
+        }
+
         @ExceptionHandler
         String describeFailure(Exception e) {
             return Service.describe(e);
@@ -257,6 +273,30 @@ class ParticipantTest {
                     "refused".equals(list) ? 409 : 200, send(port, "x" + port, "action", "dropsStatus", 0).statusCode()));
             assertEquals(list == null ? List.of(true) : List.of(),
                     warnings.stream().map(each -> each.contains("has returned 409")).toList());
+        }
+    }
+
+    /** A refusal makes the result correct, because the call is repeated. */
+    @ParameterizedTest
+    @CsvSource({"true, true, locks", "true, false,", "false, false, locks", "false, true,"})
+    void anEffectThatLosesAnUpdateIsReported(boolean isPostgresql, boolean hasView, String refused) throws Exception {
+        int port = Service.findFreePort();
+        String database = isPostgresql ? POSTGRESQL : MARIADB;
+        int account = openAccount(database);
+        ConfigurableApplicationContext context = new SpringApplicationBuilder(Participant.class).properties(
+                "assent.nodes=" + Service.NODES, "server.port=" + port, "server.shutdown=immediate",
+                "spring.datasource.url=" + database + (isPostgresql ? "" : "&sessionVariables=innodb_snapshot_isolation=OFF"),
+                "spring.jpa.open-in-view=" + hasView,
+                "assent.refused=" + (refused == null ? "" : refused)).run();
+        try (context) {
+            List<String> responses = new ArrayList<>();
+            List<String> warnings = collectWarnings("assent.spring", "This may be",
+                    () -> responses.addAll(callTwice(port, "action", "race", account)));
+            assertTrue(responses.get(0).contains(refused == null ? "status 200" : "Account.balance"), responses.get(0));
+            assertEquals("status 200", responses.get(1));
+            assertEquals(refused == null ? List.of(true) : List.of(),
+                    warnings.stream().map(each -> each.contains("Account.balance")).toList());
+            assertEquals(refused == null ? -1 : 4, readBalance(database, account));
         }
     }
 

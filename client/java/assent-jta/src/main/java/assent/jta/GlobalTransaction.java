@@ -44,10 +44,6 @@ final class GlobalTransaction implements Transaction {
     volatile boolean hasCalledStep;
     /** The same for any step, and any request that may have changed data. */
     volatile boolean hasCalledOthers;
-    /** While it is set, its prepared queries at MariaDB and MySQL lock their rows, and so bypass the snapshot. */
-    volatile boolean readsLatest;
-    /** The same at PostgreSQL, for the queries of one table. */
-    volatile boolean locksLatest;
     /** Whether it had entities when it called a step. Their changes may reach any database later. */
     volatile boolean holdsEntities;
     /** What its steps have done in the databases that it may use itself. */

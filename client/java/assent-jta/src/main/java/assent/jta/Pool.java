@@ -534,14 +534,6 @@ final class Pool {
             }
         }
 
-        boolean readsLatest() {
-            return transaction.readsLatest;
-        }
-
-        boolean locksLatest() {
-            return transaction.locksLatest;
-        }
-
         boolean isVoting() {
             return voting;
         }

@@ -6,6 +6,7 @@ import static assent.jta.internal.Jdbc.forward;
 import static assent.jta.internal.Jdbc.startsWithWrite;
 
 import assent.client.internal.OwnSql;
+import assent.jta.internal.LatestReads;
 import assent.jta.internal.ServerWrites;
 import assent.jta.internal.StatementWatch;
 import assent.jta.internal.WriteRule;
@@ -292,12 +293,7 @@ final class Session implements InvocationHandler {
             restorations.put(method, previous);
         } else if (name.startsWith("prepare")) {
             inspect((String) args[0]);
-            if (branch != null && isMysql() && branch.readsLatest() && ((String) args[0]).matches(LEADING + "select\\b.*")) {
-                args[0] += " for update";
-            } else if (branch != null && isPostgresql() && branch.locksLatest()
-                    && ((String) args[0]).matches(LEADING + "select\\b(?!.*\\b(?:join|select)\\b).*")) {
-                args[0] += " for no key update";
-            }
+            args[0] = LatestReads.addLock(driver, (String) args[0]);
         } else if (name.equals("unwrap")) {
             expose();
         }

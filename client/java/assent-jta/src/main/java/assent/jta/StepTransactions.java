@@ -108,19 +108,6 @@ public final class StepTransactions {
         });
     }
 
-    /** Runs a prepared query in the thread's transaction, and lets it see what steps have committed. */
-    public <T> T readLatest(boolean locks, Supplier<T> query) {
-        GlobalTransaction transaction = jta.activeTransaction();
-        transaction.readsLatest = true;
-        transaction.locksLatest = locks;
-        try {
-            return query.get();
-        } finally {
-            transaction.readsLatest = false;
-            transaction.locksLatest = false;
-        }
-    }
-
     /** Begins a call of a step in the thread's transaction. Returns null if there is none. */
     public Attempt begin(String step) {
         GlobalTransaction transaction = jta.callingTransaction();

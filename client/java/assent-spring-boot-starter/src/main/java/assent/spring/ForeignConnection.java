@@ -2,6 +2,7 @@ package assent.spring;
 
 import assent.jta.internal.Framework;
 import assent.jta.internal.Jdbc;
+import assent.jta.internal.LatestReads;
 import assent.jta.internal.RouteCheck;
 import assent.jta.internal.StatementWatch;
 import assent.jta.internal.WriteRule;
@@ -53,6 +54,9 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
             return self == args[0];
         } else if ((call.equals("unwrap") || call.equals("isWrapperFor")) && args[0] == Framework.Tracked.class) {
             return call.equals("unwrap") ? self : Boolean.TRUE;
+        }
+        if (call.equals("prepareStatement")) {
+            args[0] = LatestReads.addLock(target, (String) args[0]);
         }
         Object result = Jdbc.forward(target, method, args);
         if (hasUncommittedWrite) {

@@ -28,6 +28,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  */
 final class UnguardedWrites implements HandlerWatch.Factory {
     private static final int CHECKED_QUERIES = 100;
+    private static final boolean HAS_ENTITIES = BootClasses.HAS_HIBERNATE && BootClasses.HAS_JPA;
 
     private final DoubtPolicy doubts = new DoubtPolicy(System.getLogger("assent.spring"));
     /** Makes a JTA transaction rollback-only, because the application may catch a refusal. */
@@ -49,18 +50,19 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
     @Override
     public boolean hasChangedEntities() {
-        return !BootClasses.HAS_HIBERNATE || !BootClasses.HAS_JPA || ChangedSessions.hasChanges();
+        return !HAS_ENTITIES || ChangedSessions.hasChanges();
     }
 
     /** Listens to a persistence unit once a handler has used it. Hibernate permits that while other threads flush. */
     private void watchUpdates() {
-        for (Object key : TransactionSynchronizationManager.getResourceMap().keySet()) {
+        for (Object key : HAS_ENTITIES ? TransactionSynchronizationManager.getResourceMap().keySet() : Set.of()) {
             if (key instanceof EntityManagerFactory unit && watchedUnits.add(unit)) {
-                StaleEntities.installForGuard(unit, entity -> HandlerWatch.CURRENT.get() instanceof Handler handler
-                        && handler.openGuards > 0 && handler.earlierEntities.remove(entity), field -> doubts.report(
-                        DoubtfulWork.LOCKS, Refusal.IF_LISTED, "an effect of the guard overwrites " + field + ", which has "
-                        + "changed since its handler loaded that entity. A lock does not refresh it: load it only within the "
-                        + "effect"));
+                StaleEntities.installForGuard(unit,
+                        () -> HandlerWatch.CURRENT.get() instanceof Handler handler && handler.openGuards > 0,
+                        entity -> ((Handler) HandlerWatch.CURRENT.get()).earlierEntities.remove(entity),
+                        field -> doubts.report(DoubtfulWork.LOCKS, Refusal.IF_LISTED, "an effect of the guard overwrites " + field
+                                + ", which has changed since the entity was loaded. Load it only within the effect, and with "
+                                + "LockModeType.PESSIMISTIC_WRITE"));
             }
         }
     }
@@ -190,8 +192,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                 }
                 hasRun = false;
                 hasWritten = false;
-                if (BootClasses.HAS_HIBERNATE && BootClasses.HAS_JPA) {
-                    watchUpdates();
+                watchUpdates();
+                if (HAS_ENTITIES) {
                     earlierEntities.addAll(ChangedSessions.listEntities());
                 }
             }
@@ -238,6 +240,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         @Override
         public void prepareCommit(Runnable pending) {
             hasEffectReturned = true;
+            watchUpdates(); // without open-in-view, only the transaction shows the unit
             if ((!hasWritten || !increments.isEmpty()) && TransactionSynchronizationManager.isSynchronizationActive()) {
                 flush = pending;
                 TransactionSynchronizationManager.registerSynchronization(this);

@@ -10,6 +10,7 @@ import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
+import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.Predicate;
 import java.util.regex.Pattern;
@@ -29,11 +30,11 @@ import org.springframework.orm.jpa.SharedEntityManagerCreator;
  * This class is loaded only if Hibernate is present, and is not part of the API.
  */
 public final class StaleEntities {
-    private static final Pattern LOCKED = Pattern.compile("PESSIMISTIC.*|UPGRADE.*");
+    private static final Pattern LOCKED = Pattern.compile("PESSIMISTIC.*|UPGRADE.*|WRITE");
 
     private final AssentJta jta;
     private final StepTransactions transactions;
-    private final StoredRows rows;
+    private final StoredRows rows = new StoredRows();
 
     private record Written(Set<Object> entities) {
     }
@@ -41,7 +42,6 @@ public final class StaleEntities {
     private StaleEntities(AssentJta jta, StepTransactions transactions) {
         this.jta = jta;
         this.transactions = transactions;
-        this.rows = new StoredRows(transactions::readLatest);
     }
 
     static void install(StepRunner runner, ListableBeanFactory beans) {
@@ -61,13 +61,23 @@ public final class StaleEntities {
         }
     }
 
-    /** {@code needsCheck} gets each entity that is about to be updated, and {@code report} each field that is overwritten. */
-    public static void installForGuard(EntityManagerFactory factory, Predicate<Object> needsCheck, Consumer<String> report) {
-        StoredRows rows = new StoredRows((locks, query) -> query.get()); // the guard works with any pool
+    /**
+     * Finds the lost updates of the guard's effects, and passes each field to {@code report}.
+     *
+     * @param isEarly whether the handler has loaded an entity before the effect. A lock does not refresh such an entity
+     */
+    public static void installForGuard(EntityManagerFactory factory, BooleanSupplier isInEffect, Predicate<Object> isEarly,
+            Consumer<String> report) {
+        StoredRows rows = new StoredRows();
         PreUpdateEventListener listener = event -> {
-            if (needsCheck.test(event.getEntity()) && event.getOldState() != null && !event.getPersister().isVersioned()) {
-                Optional.ofNullable(rows.findOverwrittenField(event, StoredRows.findSession(event), false))
-                        .ifPresent(field -> report.accept(event.getPersister().getEntityName() + "." + field));
+            EntityPersister persister = event.getPersister();
+            if (!isInEffect.getAsBoolean() || event.getOldState() == null || persister.isVersioned()) {
+                return false;
+            }
+            SharedSessionContractImplementor session = StoredRows.findSession(event);
+            if (isEarly.test(event.getEntity()) || !isLocked(event.getEntity(), session)) {
+                Optional.ofNullable(rows.findOverwrittenField(event, session, !rows.isView(persister, session)))
+                        .ifPresent(field -> report.accept(persister.getEntityName() + "." + field));
             }
             return false;
         };

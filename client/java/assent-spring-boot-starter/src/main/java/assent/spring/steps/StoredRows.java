@@ -1,6 +1,7 @@
 package assent.spring.steps;
 
 import assent.client.internal.OwnSql;
+import assent.jta.internal.LatestReads;
 import jakarta.persistence.EntityManagerFactory;
 import java.lang.reflect.Method;
 import java.sql.Blob;
@@ -15,7 +16,6 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.function.Supplier;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.hibernate.JDBCException;
@@ -38,18 +38,8 @@ final class StoredRows {
     private static final Method GET_SESSION = ClassUtils.getMethod(PreUpdateEvent.class, "getSession");
     private static final String FIND_VIEW = "select 1 from information_schema.views where lower(table_name) = lower(?)";
 
-    private final Reader reader;
     private final Set<EntityPersister> unlockable = ConcurrentHashMap.newKeySet();
     private final Map<EntityPersister, Boolean> views = new ConcurrentHashMap<>();
-
-    /** Runs a query so that it sees the latest rows, as far as the pool allows. */
-    interface Reader {
-        Object[] read(boolean locks, Supplier<Object[]> query);
-    }
-
-    StoredRows(Reader reader) {
-        this.reader = reader;
-    }
 
     /** Empty for another provider. */
     static Optional<EventListenerRegistry> findListeners(EntityManagerFactory factory) {
@@ -66,7 +56,7 @@ final class StoredRows {
     /** PostgreSQL cannot lock some views, which the cluster's next attempt then reads without a lock. */
     Object[] readRow(EntityPersister persister, Object id, SharedSessionContractImplementor session, boolean locks) {
         try {
-            return reader.read(locks && !unlockable.contains(persister), () -> persister.getDatabaseSnapshot(id, session));
+            return LatestReads.run(locks && !unlockable.contains(persister), () -> persister.getDatabaseSnapshot(id, session));
         } catch (JDBCException e) {
             if ("0A000".equals(e.getSQLState())) {
                 unlockable.add(persister);
@@ -125,7 +115,7 @@ final class StoredRows {
                 + " e where e." + persister.getIdentifierPropertyName() + " = ?1";
         try (StatelessSession stateless = session.getFactory()
                 .openStatelessSession(session.getJdbcCoordinator().getLogicalConnection().getPhysicalConnection())) {
-            Object[] rows = reader.read(false,
+            Object[] rows = LatestReads.run(false,
                     () -> stateless.createSelectionQuery(query, Object.class).setParameter(1, event.getId()).list().toArray());
             return rows.length > 0 && differs(type, rows[0], event.getOldState()[index]);
         }
