@@ -26,6 +26,8 @@ ACCOUNTS = 1000
 GROUPS = {"tcc": [("new", "handwritten TCC"), ("new", "TCC steps")],
           "hot": [("new", "hot row, joined XA"), ("new", "hot row, saga step")],
           "guard": [("base", "guarded call"), ("new", "guarded call")],
+          "locked": [("base", "guarded ORM, locked"), ("new", "guarded ORM, locked")],
+          "unlocked": [("base", "guarded ORM, unlocked"), ("new", "guarded ORM, unlocked")],
           "xa": [("base", "XA transfer"), ("new", "XA transfer")]}
 ADD = "update account set balance = balance + {1} where id = {0}"
 counts = collections.Counter()
@@ -51,13 +53,21 @@ def serve(settings):
     import fastapi
     import sqlalchemy
     import uvicorn
-    from sqlalchemy.orm import Session
+    from sqlalchemy.orm import DeclarativeBase, Session, mapped_column
 
     import assent.fastapi
 
     engine = sqlalchemy.create_engine(settings["postgresql"].replace("://", "+psycopg://"), pool_size=50)
     apps = {name: fastapi.FastAPI() for name in ("plain", "steps", "joined")}
     guard, unsigned = assent.Guard(key=settings["key"]), assent.Guard(key=None)
+
+    class Base(DeclarativeBase):
+        pass
+
+    class Account(Base):
+        __tablename__ = "account"
+        id = mapped_column(sqlalchemy.Integer, primary_key=True)
+        balance = mapped_column(sqlalchemy.BigInteger)
 
     def add(session, account: int, amount: int):
         session.execute(sqlalchemy.text(ADD.format(":account", ":amount")), {"account": account, "amount": amount})
@@ -77,6 +87,12 @@ def serve(settings):
     @apps["plain"].post("/plain/try")
     def try_by_hand(request: assent.fastapi.Incoming):
         participate(unsigned, request)
+
+    @apps["plain"].post("/plain/orm/{way}")
+    def update_object(way: str, request: assent.fastapi.Incoming):
+        with Session(engine) as session, unsigned.enter(session, request) as call:
+            if call.first:
+                session.get(Account, call.json()["account"], with_for_update=way == "locked" or None).balance += 1
 
     @apps["plain"].post("/plain/finish")
     def finish_by_hand(request: assent.fastapi.Incoming):
@@ -137,9 +153,10 @@ class Caller:
             connection.cursor().execute(ADD.format(self.account, amount))
 
     def run(self, workload):
-        if workload == "guarded call":
+        if workload.startswith("guarded"):
+            path = "/plain/try" if workload == "guarded call" else f"/plain/orm/{workload.split()[-1]}"
             headers = {"Assent-Xid": secrets.token_hex(16), "Assent-Branch": "01", "Assent-Op": "action", "Assent-Token": "1"}
-            self.plain.post("/plain/try", json=self.changes[1], headers=headers).raise_for_status()
+            self.plain.post(path, json=self.changes[1], headers=headers).raise_for_status()
             return
         with self.client.transaction("TCC" if workload == "handwritten TCC" else "XA", wait=90) as tx:
             if workload.startswith("hot"):
@@ -241,7 +258,7 @@ def start_servers(stack, arguments, folder):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("build")
-    parser.add_argument("--seconds", type=float, default=20, help="for each of the eight workloads")
+    parser.add_argument("--seconds", type=float, default=20, help="for each side of a comparison")
     parser.add_argument("--base", default="48c24405", help="the earlier library: a commit, or its folder client/python")
     parser.add_argument("--clients", type=int, default=4, choices=range(1, 33), metavar="N")
     parser.add_argument("--only", choices=GROUPS, action="append")
@@ -253,7 +270,7 @@ def main():
         libraries["base"], settings = find_base(arguments.base, folder), start_servers(stack, arguments, folder)
         groups = [GROUPS[name] for name in arguments.only or GROUPS]
         drivers = {name: start_library(stack, libraries[name], settings) for name in {side[0] for one in groups for side in one}}
-        print(f"{'workload':<22}{'library':<9}{'per s':>8}{'CPU ms':>8}{'requests':>10}{'trips':>7}{'rate':>8}{'CPU':>8}")
+        print(f"{'workload':<23}{'library':<9}{'per s':>8}{'CPU ms':>8}{'requests':>10}{'trips':>7}{'rate':>8}{'CPU':>8}")
         for sides in groups:
             totals = {side: collections.Counter() for side in sides}
             for number in range(ROUNDS + 1):  # the first warms up
@@ -263,7 +280,7 @@ def main():
             figures = [(total["operations"] / total["seconds"], *(total[name] / total["operations"] for name in
                                                                   ("cpu", "requests", "trips"))) for total in totals.values()]
             for (library, workload), (rate, cpu, requests, trips) in zip(sides, figures):
-                print(f"{workload:<22}{library:<9}{rate:8.1f}{1000 * cpu:8.2f}{requests:10.1f}{trips:7.1f}"
+                print(f"{workload:<23}{library:<9}{rate:8.1f}{1000 * cpu:8.2f}{requests:10.1f}{trips:7.1f}"
                       f"{rate / figures[0][0]:8.0%}{cpu / figures[0][1]:8.0%}", flush=True)
 
 

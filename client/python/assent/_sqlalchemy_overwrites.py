@@ -1,10 +1,12 @@
 """Shows the updates of SQLAlchemy's ORM to `_overwrites`.  This module listens to all mappers when it is imported."""
 
+import functools
 from collections.abc import Sequence
 from typing import Any
 
-from sqlalchemy import Connection, event, inspect, select
-from sqlalchemy.orm import Mapper
+from sqlalchemy import Connection, Executable, bindparam, event, inspect, select
+from sqlalchemy.orm import Mapper, PassiveFlag
+from sqlalchemy.orm.attributes import get_history
 
 from ._local import find_overwrites
 from ._overwrites import RowKey, is_comparable
@@ -12,6 +14,14 @@ from ._overwrites import RowKey, is_comparable
 
 def identify_row(mapper: Any, instance: object) -> RowKey:
     return str(getattr(mapper.local_table, "name", "")), repr(mapper.primary_key_from_instance(instance))
+
+
+@functools.lru_cache(maxsize=1000)  # building a query takes about as long as running it
+def build_query(mapper: Any, names: tuple[str, ...], locks: bool) -> Executable:
+    conditions = [column == bindparam(f"assent_key_{index}") for index, column in enumerate(mapper.primary_key)]
+    columns = [mapper.column_attrs[name].columns[0] for name in names]
+    query = select(*columns).select_from(mapper.persist_selectable).where(*conditions)
+    return query.with_for_update(key_share=True) if locks else query
 
 
 @event.listens_for(Mapper, "after_insert")
@@ -26,19 +36,21 @@ def check_update(mapper: Any, connection: Connection, instance: object) -> None:
     if overwrites is None or mapper.version_id_col is not None:
         return
     state: Any = inspect(instance)
+    if not overwrites.needs_check(key := identify_row(mapper, instance)):
+        return
+    unmodified = state.unmodified
     loaded = {
-        attribute.columns[0]: history.deleted[0]
-        for attribute in mapper.column_attrs
-        if (history := state.attrs[attribute.key].history).deleted
+        name: history.deleted[0]
+        for name in mapper.column_attrs.keys()  # noqa: SIM118  (it iterates over its values)
+        if name not in unmodified
+        and (history := get_history(instance, name, PassiveFlag.PASSIVE_NO_INITIALIZE)).deleted
         and all(map(is_comparable, (*history.deleted, *history.added)))
     }
-    if not loaded or not overwrites.needs_check(key := identify_row(mapper, instance)):
-        return
-    conditions = [column == value for column, value in zip(mapper.primary_key, state.identity, strict=True)]
-    query = select(*loaded).select_from(mapper.persist_selectable).where(*conditions)
+    values = {f"assent_key_{index}": value for index, value in enumerate(state.identity)}
 
     def read_row(connection: Connection, locks: bool) -> Sequence[object] | None:
         is_locked = locks or connection.dialect.name in ("mysql", "mariadb")
-        return connection.execute(query.with_for_update(key_share=True) if is_locked else query).first()
+        return connection.execute(build_query(mapper, tuple(loaded), is_locked), values).first()
 
-    overwrites.compare(connection, key, list(loaded.values()), read_row)
+    if loaded:
+        overwrites.compare(connection, key, list(loaded.values()), read_row)
