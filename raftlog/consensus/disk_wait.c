@@ -129,6 +129,21 @@ static void resign(struct core *c)
     c->disk_wait.resigned_term = c->raft.current_term;
 }
 
+/* Whether the followers that respond, and need no snapshot, are a majority without this leader. */
+static bool has_ready_majority(struct core *c)
+{
+    uint32_t voters = 0, ready = 0;
+    for (unsigned i = 0; i < c->raft.configuration.n; i++) {
+        const struct raft_server *s = &c->raft.configuration.servers[i];
+        const struct core_peer *peer = s->id != c->config.id ? core_peer(c, s->id) : NULL;
+        voters += s->role == RAFT_VOTER;
+        ready += s->role == RAFT_VOTER && peer != NULL &&
+                 c->now_ms < peer->heard_ms + c->config.election_ms &&
+                 core_match_index(c, s->id) >= peer->offered_index;
+    }
+    return ready > voters / 2;
+}
+
 static void time_majority(struct core *c)
 {
     struct disk_wait *w = &c->disk_wait;
@@ -144,6 +159,8 @@ static void time_majority(struct core *c)
     if (w->sample_index == 0 && commit < last) {
         w->sample_index = last;
         w->sample_ms = c->now_ms;
+    } else if (w->sample_index != 0 && !has_ready_majority(c)) {
+        w->sample_ms = c->now_ms; /* a follower's absence says nothing about its disk */
     }
 }
 

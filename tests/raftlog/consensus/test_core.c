@@ -428,6 +428,29 @@ static void a_leader_whose_disk_hangs_resigns_and_returns(void **state)
     cluster_close(c);
 }
 
+/* The majority without the leader is slow only until a follower has caught up, with entries or a snapshot. */
+static void a_leader_whose_disk_hangs_resigns_once_a_follower_has_caught_up(void **state)
+{
+    (void)state;
+    for (uint32_t missed = 10; missed <= 310; missed += 300) {
+        struct cluster *c = started(3, 3, 100);
+        uint32_t old = cluster_leader(c);
+        cluster_isolate(c, old % 3 + 1, true);
+        for (uint32_t i = 0; i < missed + 20; i++) {
+            if (i == missed)
+                cluster_freeze_disk(c, old, true);
+            assert_int_equal(cluster_submit(c, old, 1), 0);
+            cluster_run(c, 3);
+        }
+        cluster_run(c, 3000);
+        cluster_heal(c);
+        assert_true(cluster_run_until(c, other_leads, &old, 6000));
+        cluster_freeze_disk(c, old, false);
+        replicate(c, 3);
+        cluster_close(c);
+    }
+}
+
 /* No other node would do better: there is none, or it has no majority without this one, or its disk
  * hangs too. */
 static void a_stall_without_a_better_leader_causes_no_election(void **state)
@@ -492,6 +515,7 @@ int main(void)
         cmocka_unit_test(an_idle_cluster_keeps_its_leader_and_ticks_once_per_heartbeat),
         cmocka_unit_test(a_lone_proposal_commits_at_once),
         cmocka_unit_test(a_leader_whose_disk_hangs_resigns_and_returns),
+        cmocka_unit_test(a_leader_whose_disk_hangs_resigns_once_a_follower_has_caught_up),
         cmocka_unit_test(a_stall_without_a_better_leader_causes_no_election),
         cmocka_unit_test(disks_slower_than_the_election_timeout_elect_a_lasting_leader),
     };
