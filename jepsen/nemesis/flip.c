@@ -16,10 +16,8 @@
 #include "http.h"
 #include "nemesis.h"
 
-#define LOG_FILE     "log/data.mdb"
-#define JOURNAL_FILE "log/journal"
-#define STATE_DIR    "state/rocksdb"
-#define START_MS     15000
+#define STATE_DIR "state/rocksdb"
+#define START_MS  15000
 
 enum { FLIP_LOG, FLIP_SNAPSHOT, FLIP_STATE };
 static const char *const flip_shapes[] = {"log", "snapshot", "state", NULL};
@@ -67,13 +65,17 @@ static int flip_text(const char *path, const char *text)
     return found;
 }
 
-static bool has_text(const char *path, const char *text)
+/* Every copy is damaged, because that in LMDB may belong to a checkpoint which the kill has interrupted. */
+static bool flip_entry(const struct sut_node *n, const char *text)
 {
-    size_t size;
-    char *all = read_file(path, &size);
-    bool found = all != NULL && memmem(all, size, text, strlen(text)) != NULL;
-    free(all);
-    return found;
+    static const char *const files[] = {"data.mdb", "journal", "journal.2"};
+    int found = 0;
+    for (size_t k = 0; k < sizeof files / sizeof files[0]; k++) {
+        char path[700];
+        snprintf(path, sizeof path, "%s/log/%s", n->dir, files[k]);
+        found += flip_text(path, text);
+    }
+    return found > 0;
 }
 
 static bool flip_anywhere(struct run *r, const char *path)
@@ -193,22 +195,19 @@ static void forget_state(const struct run *r, uint32_t i)
 /* Damage node `i`, see it refuse, put back what it had.  The node is down afterwards. */
 static bool flip_once(struct run *r, uint32_t i, uint32_t shape, char *text, size_t size)
 {
-    char needle[64], path[700], saved[700], copy[400];
-    snprintf(path, sizeof path, "%s/" LOG_FILE, r->sut.nodes[i].dir);
+    char needle[64], path[700] = "", saved[700], copy[400];
     snprintf(copy, sizeof copy, "%s.before-flip", r->sut.nodes[i].dir);
     if (!plant_and_kill(r, i, needle, sizeof needle))
         return false;
     if (shape == FLIP_SNAPSHOT && !newest_snapshot(r, i, path, sizeof path))
         return false;
-    if (shape == FLIP_LOG && !has_text(path, needle)) /* the newest entries are in the journal only */
-        snprintf(path, sizeof path, "%s/" JOURNAL_FILE, r->sut.nodes[i].dir);
     /* The refused start moves the journal into LMDB, so all files of the log are put back together. */
     snprintf(saved, sizeof saved, "%s/log", r->sut.nodes[i].dir);
     if (shape == FLIP_SNAPSHOT)
         snprintf(saved, sizeof saved, "%s", path);
     if (!copy_file(saved, copy))
         return false;
-    bool damaged = shape == FLIP_SNAPSHOT ? flip_anywhere(r, path) : flip_text(path, needle) > 0;
+    bool damaged = shape == FLIP_SNAPSHOT ? flip_anywhere(r, path) : flip_entry(&r->sut.nodes[i], needle);
     if (shape == FLIP_SNAPSHOT)
         forget_state(r, i);
     const char *suffix = strstr(path, ".checkpoint/") != NULL ? ".checkpoint" : ".snap";

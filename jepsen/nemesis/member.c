@@ -133,7 +133,7 @@ static bool member_calibrate(struct run *r, char *why, size_t size)
     for (uint64_t from = sut_now_ms(); is == -2 && sut_now_ms() - from < CHANGE_MS; sut_nap(100))
         is = listed(r, id); /* nobody led at that moment */
     if (r->violation[0] != 0 || is != -1) {
-        snprintf(why, size, "node-%u was not removed", id);
+        snprintf(why, size, "node-%u was not removed, or an earlier check failed: %.160s", id, r->violation);
         return false;
     }
     return true;
