@@ -46,6 +46,11 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
             noteRequest(request.getMethod().name(), request::getURI);
         }
 
+        /** A warning alone is no reason to replace an application's own class, such as a mock. */
+        boolean needsCopyOf(Object client) {
+            return interceptor != null || client.getClass().getName().matches("org\\.springframework\\..*\\.Default\\w+Client");
+        }
+
         void noteRequest(String method, Supplier<URI> uri) {
             if (SentRequests.isWatched(method)
                     && (interceptor == null || !interceptor.getObject().propagation().hasTransaction())) {
@@ -127,7 +132,7 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
                 if (observer.interceptor != null) {
                     builder.requestInterceptors(all -> add(all, observer.interceptor.getObject()));
                 }
-            } else if (bean instanceof RestClient client && observer.interceptor != null) {
+            } else if (bean instanceof RestClient client && observer.needsCopyOf(client)) {
                 return ((RestClient.Builder) process(client.mutate(), observer)).build();
             }
             return bean;
@@ -145,7 +150,7 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
                 if (observer.interceptor != null) {
                     builder.filters(all -> all.add(0, createFilter(observer.interceptor.getObject())));
                 }
-            } else if (bean instanceof WebClient client && observer.interceptor != null) {
+            } else if (bean instanceof WebClient client && observer.needsCopyOf(client)) {
                 return ((WebClient.Builder) process(client.mutate(), observer)).build();
             }
             return bean;
