@@ -78,6 +78,11 @@ public final class AssentPropagation {
         return REDIRECTS.contains(status);
     }
 
+    /** Not part of the API. Returns the host and port, without a user's name and password. */
+    public static String removeUser(String authority) {
+        return authority.substring(authority.lastIndexOf('@') + 1);
+    }
+
     /** Whether a request of this thread would belong to a transaction. */
     public boolean hasTransaction() {
         GlobalTransaction transaction = jta.callingTransaction();
@@ -248,8 +253,7 @@ public final class AssentPropagation {
             String path = uri.getRawPath().isEmpty() ? "/" : uri.getRawPath();
             this.transaction = transaction;
             this.request = request;
-            String authority = uri.getRawAuthority();
-            this.name = method + " " + uri.getScheme() + "://" + authority.substring(authority.lastIndexOf('@') + 1) + path;
+            this.name = method + " " + uri.getScheme() + "://" + removeUser(uri.getRawAuthority()) + path;
             this.header = new Invitation(xid, completion.xid(), completion.ensureBegun(),
                     TimeUnit.NANOSECONDS.toMillis(completion.remainingNanos()), xid)
                     .format(keys.get(0), method, uri.getRawQuery() == null ? path : path + "?" + uri.getRawQuery());

@@ -29,8 +29,7 @@ public final class SentRequests implements AutoCloseable {
 
     /** Call it only if the request {@link #isWatched}. */
     static void noteRequest(URI uri) {
-        String authority = String.valueOf(uri.getRawAuthority());
-        INNERMOST.get().authorities.add(authority.substring(authority.lastIndexOf('@') + 1));
+        INNERMOST.get().authorities.add(AssentPropagation.removeUser(String.valueOf(uri.getRawAuthority())));
     }
 
     /** Passes the host and port of each service. */
