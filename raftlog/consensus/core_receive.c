@@ -184,7 +184,7 @@ static int receive_install(struct core *c, const struct raft_message *m, const s
 static bool leader_gone(struct core *c, uint64_t candidate)
 {
     const struct core_peer *leader = core_peer(c, core_leader(c));
-    return leader == NULL || leader->id == candidate || c->now_ms >= leader->heard_ms + c->config.election_ms;
+    return !core_hears_peer(c, leader) || leader->id == candidate;
 }
 
 static int receive_vote_request(struct core *c, struct raft_message *m)

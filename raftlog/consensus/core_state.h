@@ -144,6 +144,8 @@ int core_stop(struct core *c, int status, const char *event, const char *details
 void core_event(struct core *c, int level, const char *event, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 struct core_peer *core_peer(struct core *c, uint64_t id);
+/* Whether it has sent a message within an election timeout.  False for NULL. */
+bool core_hears_peer(const struct core *c, const struct core_peer *peer);
 bool core_is_leader(const struct core *c);
 /* Leader with a committed and applied entry of its own term. */
 bool core_is_ready(const struct core *c);

@@ -72,6 +72,11 @@ struct core_peer *core_peer(struct core *c, uint64_t id)
     return NULL;
 }
 
+bool core_hears_peer(const struct core *c, const struct core_peer *peer)
+{
+    return peer != NULL && c->now_ms < peer->heard_ms + c->config.election_ms;
+}
+
 const struct raft_server *core_server(const struct core *c, uint64_t id)
 {
     for (unsigned i = 0; i < c->raft.configuration.n; i++)

@@ -137,8 +137,7 @@ static bool has_ready_majority(struct core *c)
         const struct raft_server *s = &c->raft.configuration.servers[i];
         const struct core_peer *peer = s->id != c->config.id ? core_peer(c, s->id) : NULL;
         voters += s->role == RAFT_VOTER;
-        ready += s->role == RAFT_VOTER && peer != NULL &&
-                 c->now_ms < peer->heard_ms + c->config.election_ms &&
+        ready += s->role == RAFT_VOTER && core_hears_peer(c, peer) &&
                  core_match_index(c, s->id) >= peer->offered_index;
     }
     return ready > voters / 2;

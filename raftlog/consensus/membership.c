@@ -306,8 +306,7 @@ static uint64_t best_target(struct core *c)
         const struct raft_server *s = &c->raft.configuration.servers[i];
         uint64_t match = core_match_index(c, s->id);
         const struct core_peer *peer = core_peer(c, s->id);
-        if (s->role == RAFT_VOTER && peer != NULL && match >= best_match &&
-            c->now_ms < peer->heard_ms + c->config.election_ms) {
+        if (s->role == RAFT_VOTER && match >= best_match && core_hears_peer(c, peer)) {
             best = s->id;
             best_match = match;
         }

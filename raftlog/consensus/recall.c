@@ -63,7 +63,7 @@ uint32_t recall_fill(struct core *c, struct core_peer *peer, uint32_t n)
             continue;
         }
         /* Nothing is read for a server that would not hear it. */
-        if (peer != NULL && c->now_ms < peer->heard_ms + c->config.election_ms) {
+        if (core_hears_peer(c, peer)) {
             peer->wants = index;
             ask(c, index);
         }
