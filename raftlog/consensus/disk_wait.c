@@ -135,9 +135,9 @@ static bool has_ready_majority(struct core *c)
     uint32_t voters = 0, ready = 0;
     for (unsigned i = 0; i < c->raft.configuration.n; i++) {
         const struct raft_server *s = &c->raft.configuration.servers[i];
-        const struct core_peer *peer = s->id != c->config.id ? core_peer(c, s->id) : NULL;
+        const struct core_peer *peer = core_peer(c, s->id);
         voters += s->role == RAFT_VOTER;
-        ready += s->role == RAFT_VOTER && core_hears_peer(c, peer) &&
+        ready += s->role == RAFT_VOTER && s->id != c->config.id && core_hears_peer(c, peer) &&
                  core_match_index(c, s->id) >= peer->offered_index;
     }
     return ready > voters / 2;
