@@ -311,8 +311,9 @@ void log_queue_committed(struct raftlog *log, struct entry *const *entries, uint
 
 /* raftlog_space.c */
 void space_measure(struct raftlog *log);
-/* May a leader propose, or a follower store, so many bytes?  If so, they are counted. */
-bool space_admit_command(struct raftlog *log, uint64_t size);
+/* May a leader propose, or a follower store, so many bytes?  If so, they are counted.  A command is refused
+ * with BUSY or NO_SPACE. */
+int space_admit_command(struct raftlog *log, uint64_t size);
 bool space_admit_entry(struct raftlog *log, uint64_t size);
 /* Does a leader's image fit, of which `fetched` bytes are here already? */
 bool space_admit_image(const struct raftlog *log, uint64_t size, uint64_t fetched);

@@ -173,8 +173,9 @@ int raftlog_propose(struct raftlog *log, struct raftlog_propose *req, struct ass
         return room;
     if (p->bytes_used + p->flight_bytes + command.size > log->config.queue_bytes_max)
         return ASSENT_BUSY;
-    if (!space_admit_command(log, command.size))
-        return ASSENT_NO_SPACE;
+    const int space = space_admit_command(log, command.size);
+    if (space != ASSENT_OK)
+        return space;
     if (!stage_reserve(p, command.size))
         return ASSENT_NOMEM;
     memcpy(p->bytes + p->bytes_used, command.base, command.size);

@@ -89,12 +89,17 @@ static bool charge(struct raftlog *log, uint64_t size, uint64_t spare)
     return true;
 }
 
-bool space_admit_command(struct raftlog *log, uint64_t size)
+int space_admit_command(struct raftlog *log, uint64_t size)
 {
-    const uint64_t spare = measure_spare(log, MARGIN_BYTES);
-    if (AMPLIFICATION * size > spare)
+    const uint64_t spare = measure_spare(log, MARGIN_BYTES), majority = log->space.majority_bytes;
+    if (AMPLIFICATION * size > spare) {
         log->space.refused_bytes = AMPLIFICATION * size;
-    return charge(log, size, MIN(spare, log->space.majority_bytes));
+        return ASSENT_NO_SPACE;
+    }
+    if (charge(log, size, MIN(spare, majority)))
+        return ASSENT_OK;
+    /* The charge for earlier commands ends soon, unless the followers lack the space to store them. */
+    return AMPLIFICATION * (log->proposals.flight_bytes + size) > majority ? ASSENT_NO_SPACE : ASSENT_BUSY;
 }
 
 bool space_admit_entry(struct raftlog *log, uint64_t size)

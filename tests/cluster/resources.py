@@ -214,10 +214,13 @@ def test_full_followers_refuse_commands_and_catch_up() -> None:
         roomy, second, third = cluster.nodes
         resize_second, resize_third = (stack.enter_context(node.mount_volume("14m")) for node in (second, third))
         cluster.start()
+        until(lambda: cluster.ctl("member", "transfer", "3") and cluster.find_leader() is third, "the third node leads")
+        # Refusals alone do not mean that its disk is full: it also refuses while accepted entries are being written.
+        until(lambda: write_until_refused(cluster) is not None and "office_handed_over" in third.read_log(),
+              "the full leader hands over")
         write_until_refused(cluster)
         resize_second("200m")
         await_writable(cluster)
-        until(lambda: cluster.find_leader() is not third, "a node with space leads")
         until(lambda: [await_writable(cluster) for _ in range(20)] and third.check_alive() or
               "NO_SPACE" in third.read_log(), "an image is too large for the third node")
         resize_third("200m")

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "nodes.h"
+#include "raftlog/raftlog_private.h"
 #include "virtual_clock.h"
 
 /* ---- claims: agreement ---- */
@@ -160,6 +161,22 @@ static void a_full_disk_refuses_early(void **state)
     until(has_event(l, "disk_full"));
     struct proposal p;
     assert_int_equal(propose(l, &p, "x"), ASSENT_NO_SPACE);
+}
+
+static void a_command_that_fits_alone_is_only_delayed(void **state)
+{
+    (void)state;
+    node_config(&nodes[0], 0, 1);
+    must_open(&nodes[0]);
+    struct node *l = await_leader();
+    /* Until the loop turns: the leader's margin of 1 MiB, and four times six bytes. */
+    l->log->free_bytes = l->log->space.needed_bytes + (1 << 20) + 24;
+    l->log->space.unsettled_bytes = l->log->space.accepted_bytes = 0;
+    struct proposal first, second;
+    assert_int_equal(propose(l, &first, "four"), 0);
+    assert_int_equal(propose(l, &second, "four"), ASSENT_BUSY);
+    assert_int_equal(propose(l, &second, "seven.."), ASSENT_NO_SPACE);
+    until(first.done);
 }
 
 /* Two of three disks are full, so one hand-over may meet a node that declines. */
@@ -414,6 +431,7 @@ int main(int argc, char **argv)
         CLAIM(large_commands_pass),
         CLAIM(the_queue_is_bounded),
         CLAIM(a_full_disk_refuses_early),
+        CLAIM(a_command_that_fits_alone_is_only_delayed),
         CLAIM(a_leader_without_room_hands_over_its_office),
         CLAIM(entries_in_memory_are_bounded_while_snapshots_fail),
         CLAIM(reads_see_what_was_acknowledged_before),
