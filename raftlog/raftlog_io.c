@@ -113,6 +113,7 @@ static bool io_newest_snapshot(void *data, struct snapshot_manifest *out)
     if (log->snapshots.newest.present)
         *out = log->snapshots.newest.m;
     log->snapshots.offered_ms = log_now_ms();
+    log->snapshots.offered_index = log->snapshots.newest.m.index;
     return log->snapshots.newest.present && !snapshot_is_checkpoint(&log->snapshots.newest);
 }
 

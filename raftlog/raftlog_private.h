@@ -150,6 +150,7 @@ struct snapshots {
     bool checkpoints;                 /* the application preferred them when it said that */
     uint64_t state_bytes_peak;        /* since the newest */
     uint64_t offered_ms;              /* when a peer last needed a snapshot; 0: never */
+    uint64_t offered_index;           /* of the snapshot that was the newest then */
     /* taking one */
     struct dump *dump;
     struct own_manifest recording;         /* dumped, on its way into the disk's queue */
@@ -324,6 +325,8 @@ void space_note_capacity(struct raftlog *log, uint64_t id, uint16_t capacity);
 /* May more be proposed?  OK, BUSY or NO_SPACE. */
 int log_room(const struct raftlog *log);
 uint64_t log_memory_limit(const struct raftlog *log);
+/* Up to what size may the log grow while a follower installs an image? */
+uint64_t room_limit_kept_log(const struct raftlog *log);
 void room_housekeeping(struct raftlog *log, uint64_t now_ms);
 /* A leader asks this node to lead, and it has no room or a stalled disk: ignore the message. */
 bool room_declines(struct raftlog *log, const struct message *m);

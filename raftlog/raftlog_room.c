@@ -4,6 +4,7 @@
  * nodes may have room: it asks one voter after the other, and one that has none itself declines.
  * If all decline, it asks again later, and the cluster is full. */
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "raftlog/raftlog_private.h"
 
@@ -52,6 +53,13 @@ static uint64_t limit_now(const struct raftlog *log)
     if (log->snapshots.failures > 0 || part < limit)
         return limit;
     return DUMP_LIMITS * limit < part ? DUMP_LIMITS * limit : part;
+}
+
+/* The next dump needs the rest: of the limit for what arrives meanwhile, and of the disk for its image. */
+uint64_t room_limit_kept_log(const struct raftlog *log)
+{
+    const uint64_t needed = log->space.reserve_bytes + 2 * log->snapshots.newest.m.size;
+    return MIN(limit_now(log) / DUMP_LIMITS, (MAX(log->free_bytes, needed) - needed) / 2);
 }
 
 static void look_at_memory(struct raftlog *log)

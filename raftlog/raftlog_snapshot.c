@@ -321,13 +321,24 @@ static bool prefers_checkpoint(const struct raftlog *log)
 }
 
 /* Would a follower need an image if the log were compacted now? */
-static bool has_lagging_follower(const struct raftlog *log)
+static bool has_lagging_follower(const struct raftlog *log, bool or_disconnected)
 {
     struct raftlog_peer p;
-    for (uint32_t i = 0; log->role == RAFTLOG_LEADER && raftlog_member_at(log, i, &p); i++)
-        if (!p.self && (!p.connected || p.match_index + log->config.snapshot_trailing < log->applied_index))
+    for (uint32_t i = 0; log->role == RAFTLOG_LEADER && raftlog_member_at(log, i, &p); i++) {
+        const bool lags = p.match_index + log->config.snapshot_trailing < log->applied_index;
+        if (!p.self && (p.connected ? lags : or_disconnected))
             return true;
+    }
     return false;
+}
+
+/* A follower needs the entries after the image that it installs.  If that takes longer than an interval,
+ * each new snapshot would make it begin again. */
+static bool keeps_log_for_follower(const struct raftlog *log)
+{
+    const struct snapshots *s = &log->snapshots;
+    return s->newest.present && s->offered_index == s->newest.m.index && has_lagging_follower(log, false) &&
+           s->log_bytes < room_limit_kept_log(log);
 }
 
 /* Pin what is applied now and dump it.  Nothing may be queued: the core's applied configuration
@@ -433,15 +444,15 @@ static bool take_due(const struct raftlog *log)
         struct snapshot_schedule checkpoint = schedule;
         snapshot_schedule_assume_checkpoint(&checkpoint);
         /* A lagging follower keeps the intervals of an image, which it would else need. */
-        if (snapshot_schedule_is_due(&checkpoint) && !has_lagging_follower(log))
+        if (snapshot_schedule_is_due(&checkpoint) && !has_lagging_follower(log, true))
             schedule = checkpoint;
     }
     /* A checkpoint serves no peer, and it keeps the files of expired history on the disk. */
     const bool outdated =
         snapshot_is_checkpoint(&s->newest) && (needs_image(log) || s->state_bytes < s->state_bytes_peak / 2);
     /* A failed try has reset the counts of the schedule, and a full log lets them grow no more. */
-    const bool big =
-        s->failures > 0 || outdated || snapshots_need_replacement(log) || snapshot_schedule_is_due(&schedule);
+    const bool big = s->failures > 0 || outdated || snapshots_need_replacement(log) ||
+                     (snapshot_schedule_is_due(&schedule) && !keeps_log_for_follower(log));
     return big && (s->failed_ms == 0 || log_now_ms() - s->failed_ms >= RETRY_MS);
 }
 

@@ -103,6 +103,8 @@ static int app_restore(void *data, const struct raftlog_snapshot *snapshot)
     if (f != NULL)
         fclose(f);
     node->restores++;
+    while (node->restore_held)
+        usleep(1000);
     return ok && node->state.hash == snapshot->digest && node->state.index == snapshot->index
                ? 0
                : ASSENT_CORRUPT;

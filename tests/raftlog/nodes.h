@@ -35,6 +35,7 @@ struct node {
     size_t image_size;      /* filler in dumps, to make several chunks */
     uint64_t state_bytes;   /* what it claims as the size of its state */
     _Atomic bool dump_held; /* a dump does not go on meanwhile */
+    _Atomic bool restore_held;
     int dump_error;
     bool behind;             /* it wants nothing applied */
     uint32_t pauses;         /* how often it has said so */

@@ -316,6 +316,59 @@ static void an_empty_node_installs_a_snapshot_in_chunks(void **state)
     until(all_applied(25));
 }
 
+/* Returns the leader, which is due for a snapshot every 10 entries.  Node 4 is restoring its image. */
+static struct node *begin_slow_restore(void)
+{
+    cluster_open_short_log(3, 0);
+    struct node *l = await_leader();
+    write_some(l, 20);
+    assert_int_equal(take(l).status, 0);
+    l->log->config.snapshot_log_entries = 10;
+    join_open(3);
+    change(RAFTLOG_ADD, 4, servers[3].address);
+    until(all_applied(20));
+    node_close(&nodes[3]);
+    write_some(l, 5);
+    assert_int_equal(take(l).status, 0);
+    must_open(&nodes[3]);
+    nodes[3].restores = 0;
+    nodes[3].restore_held = true;
+    until(nodes[3].restores == 1);
+    return l;
+}
+
+/* A follower that restores for longer than an interval would else need one image after the other. */
+static void a_leader_keeps_its_log_for_a_restoring_follower(void **state)
+{
+    (void)state;
+    struct node *l = begin_slow_restore();
+    const uint32_t dumps = l->dumps;
+    write_some(l, 50);
+    const uint32_t dumps_meanwhile = l->dumps - dumps;
+    nodes[3].restore_held = false;
+    assert_int_equal(dumps_meanwhile, 0);
+    until(all_applied(75) && l->dumps > dumps);
+    assert_int_equal(nodes[3].restores, 1);
+}
+
+static void a_restoring_follower_cannot_fill_the_leaders_log(void **state)
+{
+    (void)state;
+    static char text[1 << 20];
+    struct node *l = begin_slow_restore();
+    const uint32_t dumps = l->dumps;
+    l->log->config.snapshot_log_bytes = 8 * MIB; /* the least limit applies, which is 64 MiB */
+    memset(text, 'x', sizeof text - 1);
+    bool accepted = true;
+    for (unsigned i = 0; accepted && i < 80 && l->dumps == dumps; i++) {
+        struct proposal p;
+        accepted = propose(l, &p, text) == 0;
+        until(!accepted || p.done);
+    }
+    nodes[3].restore_held = false;
+    assert_true(accepted && l->dumps > dumps);
+}
+
 /* No command arrives meanwhile, so the leader has nothing new to take a snapshot of. */
 static void check_that_snapshot_is_replaced(void (*damage)(const char *path), bool same_dump)
 {
@@ -553,6 +606,8 @@ int main(int argc, char **argv)
         CLAIM(a_failed_snapshot_is_tried_again_without_new_entries),
         CLAIM(a_damaged_snapshot_is_refused_at_start),
         CLAIM(an_empty_node_installs_a_snapshot_in_chunks),
+        CLAIM(a_leader_keeps_its_log_for_a_restoring_follower),
+        CLAIM(a_restoring_follower_cannot_fill_the_leaders_log),
         CLAIM(a_checkpoint_waits_for_no_more_log_than_a_small_state_unless_a_follower_needs_it),
         CLAIM(nothing_is_applied_while_the_application_is_behind),
         CLAIM(only_members_are_served_a_snapshot),
