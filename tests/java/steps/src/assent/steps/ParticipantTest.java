@@ -22,6 +22,7 @@ import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
+import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
@@ -204,13 +205,29 @@ class ParticipantTest {
         /** The rival comes after the lookup of the effect. */
         @PostMapping("/action/race/{id}")
         String race(@PathVariable("id") int id, HttpServletRequest request) throws Exception {
-            return "status " + Guard.unsigned(jdbc.getDataSource()).handle("POST", "/", request::getHeader, null, (own, call) -> {
-                entities.find(Shop.Account.class, id).balance--;
-                if (rivals.add(id)) {
-                    Service.connect(own.getMetaData().getURL().contains("postgresql") ? POSTGRESQL : MARIADB)
-                            .update("update account set balance = balance + 5 where id = ?", id);
-                }
-            });
+            return "status " + Guard.unsigned(jdbc.getDataSource())
+                    .handle("POST", "/", request::getHeader, null, (own, call) -> debitBesideRival(own, id));
+        }
+
+        /** As a broker's listener, which has no request. */
+        String consume(String message, int id) {
+            try {
+                Guard.unsigned(jdbc.getDataSource()).consumeMessage("debits", name -> message, (own, call) -> {
+                    debitBesideRival(own, id);
+                    entities.flush();
+                });
+                return "status 200";
+            } catch (SQLException | RuntimeException e) {
+                return describeFailure(e);
+            }
+        }
+
+        private void debitBesideRival(Connection own, int id) throws SQLException {
+            entities.find(Shop.Account.class, id).balance--;
+            if (rivals.add(id)) {
+                Service.connect(own.getMetaData().getURL().contains("postgresql") ? POSTGRESQL : MARIADB)
+                        .update("update account set balance = balance + 5 where id = ?", id);
+            }
         }
 
         @ExceptionHandler
@@ -278,20 +295,26 @@ class ParticipantTest {
 
     /** A refusal makes the result correct, because the call is repeated. */
     @ParameterizedTest
-    @CsvSource({"true, true, locks", "true, false,", "false, false, locks", "false, true,"})
-    void anEffectThatLosesAnUpdateIsReported(boolean isPostgresql, boolean hasView, String refused) throws Exception {
+    @CsvSource({"true, view, locks", "true, handler,", "false, handler, locks", "false, view,", "false, listener,",
+        "true, listener, locks", "true, jta-listener, locks"})
+    void anEffectThatLosesAnUpdateIsReported(boolean isPostgresql, String way, String refused) throws Exception {
         int port = Service.findFreePort();
         String database = isPostgresql ? POSTGRESQL : MARIADB;
         int account = openAccount(database);
         ConfigurableApplicationContext context = new SpringApplicationBuilder(Participant.class).properties(
                 "assent.nodes=" + Service.NODES, "server.port=" + port, "server.shutdown=immediate",
                 "spring.datasource.url=" + database + (isPostgresql ? "" : "&sessionVariables=innodb_snapshot_isolation=OFF"),
-                "spring.jpa.open-in-view=" + hasView,
+                "spring.jpa.open-in-view=" + way.equals("view"),
+                way.startsWith("jta") ? "assent.datasource-resource=bank-a" : "assent.intended=",
                 "assent.refused=" + (refused == null ? "" : refused)).run();
         try (context) {
             List<String> responses = new ArrayList<>();
-            List<String> warnings = collectWarnings("assent.spring", "This may be",
-                    () -> responses.addAll(callTwice(port, "action", "race", account)));
+            Participant participant = context.getBean(Participant.class);
+            String message = UUID.randomUUID().toString();
+            List<String> warnings = collectWarnings("assent.spring", "This may be", () -> responses.addAll(
+                    way.endsWith("listener")
+                            ? List.of(participant.consume(message, account), participant.consume(message, account))
+                            : callTwice(port, "action", "race", account)));
             assertTrue(responses.get(0).contains(refused == null ? "status 200" : "Account.balance"), responses.get(0));
             assertEquals("status 200", responses.get(1));
             assertEquals(refused == null ? List.of(true) : List.of(),

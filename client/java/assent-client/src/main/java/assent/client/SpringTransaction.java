@@ -7,7 +7,10 @@ import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
@@ -38,12 +41,19 @@ final class SpringTransaction {
 
     static <T> T run(DataSource given, LocalTransaction.Work<T> work) throws SQLException {
         HandlerWatch watch = HandlerWatch.CURRENT.get();
+        List<Runnable> ends = new ArrayList<>();
         watch.enterGuard();
         try {
+            findStarters().forEach(starter -> ends.add(starter.watchEffect()));
             return runWatched(given, work, watch);
         } finally {
+            ends.forEach(Runnable::run);
             watch.leaveGuard();
         }
+    }
+
+    private static Stream<HandlerWatch.Factory> findStarters() {
+        return GuardContext.FACTORIES.stream().flatMap(beans -> beans.getBeanProvider(HandlerWatch.Factory.class).stream());
     }
 
     private static <T> T runWatched(DataSource given, LocalTransaction.Work<T> work, HandlerWatch watch) throws SQLException {
@@ -103,9 +113,8 @@ final class SpringTransaction {
         }
         try {
             Object isDirty = invoke(invoke(manager, "getDelegate"), "isDirty");
-            if (Boolean.FALSE.equals(isDirty) || isDirty != null && GuardContext.FACTORIES.stream()
-                    .flatMap(beans -> beans.getBeanProvider(HandlerWatch.Factory.class).stream())
-                    .anyMatch(starter -> !starter.hasChangedEntities())) {
+            if (Boolean.FALSE.equals(isDirty) || isDirty != null
+                    && findStarters().anyMatch(starter -> !starter.hasChangedEntities())) {
                 return;
             }
         } catch (RuntimeException e) {

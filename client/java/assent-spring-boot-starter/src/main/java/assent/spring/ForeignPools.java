@@ -89,6 +89,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     /** Spring's delegating data sources may lend a transaction's own connection, so only their targets are watched. */
     @Override
     public Object postProcessAfterInitialization(Object bean, String name) {
+        unguardedWrites.noteBean(bean);
         if (!(bean instanceof DataSource source) || Routes.isPool(source) || bean instanceof DelegatingDataSource
                 || properties.outsideDatasources().contains(name)) {
             return bean;

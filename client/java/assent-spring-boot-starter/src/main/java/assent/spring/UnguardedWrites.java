@@ -8,12 +8,8 @@ import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.WriteRule;
-import assent.spring.steps.StaleEntities;
 import assent.spring.web.SentRequests;
-import jakarta.persistence.EntityManagerFactory;
 import java.sql.SQLException;
-import java.util.Collections;
-import java.util.IdentityHashMap;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -36,7 +32,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     private final Map<String, AtomicLong> checkedQueries = new ConcurrentHashMap<>();
     /** The handlers that have written and then called the guard. Only the latter shows that the write is doubtful. */
     private final Set<String> earlyWriters = ConcurrentHashMap.newKeySet();
-    private final Set<Object> watchedUnits = ConcurrentHashMap.newKeySet();
+    private final LostUpdates lostUpdates = HAS_ENTITIES ? new LostUpdates(doubts) : null;
 
     UnguardedWrites(AssentProperties properties, Consumer<SQLException> failTransaction) {
         properties.configure(doubts);
@@ -53,22 +49,20 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         return !HAS_ENTITIES || ChangedSessions.hasChanges();
     }
 
-    /** Listens to a persistence unit once a handler has used it. Hibernate permits that while other threads flush. */
-    private void watchUpdates() {
-        for (Object key : HAS_ENTITIES ? TransactionSynchronizationManager.getResourceMap().keySet() : Set.of()) {
-            if (key instanceof EntityManagerFactory unit && watchedUnits.add(unit)) {
-                StaleEntities.installForGuard(unit,
-                        () -> HandlerWatch.CURRENT.get() instanceof Handler handler && handler.openGuards > 0,
-                        entity -> ((Handler) HandlerWatch.CURRENT.get()).earlierEntities.remove(entity),
-                        field -> doubts.report(DoubtfulWork.LOCKS, Refusal.IF_LISTED, "an effect of the guard overwrites " + field
-                                + ", which has changed since the entity was loaded. Load it only within the effect, and with "
-                                + "LockModeType.PESSIMISTIC_WRITE"));
-            }
+    @Override
+    public Runnable watchEffect() {
+        return HAS_ENTITIES ? lostUpdates.watchEffect() : () -> { };
+    }
+
+    void noteBean(Object bean) {
+        if (HAS_ENTITIES) {
+            lostUpdates.noteBean(bean);
         }
     }
 
     boolean watchesThread() {
-        return HandlerWatch.CURRENT.get() != HandlerWatch.NONE || GuardScope.isSuspended();
+        return HandlerWatch.CURRENT.get() != HandlerWatch.NONE || GuardScope.isSuspended()
+                || HAS_ENTITIES && lostUpdates.watchesThread();
     }
 
     /** The rule for a statement of this thread, or null. */
@@ -137,8 +131,6 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         private SentRequests requests;
         private boolean hasEffectReturned;
         private int guardStatus = 200;
-        /** Those of open-in-view that precede the guard, until their first update. A lock does not refresh them. */
-        private final Set<Object> earlierEntities = Collections.newSetFromMap(new IdentityHashMap<>(2));
 
         Handler(String route, String op) {
             this.hasRoute = route != null;
@@ -192,10 +184,6 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                 }
                 hasRun = false;
                 hasWritten = false;
-                watchUpdates();
-                if (HAS_ENTITIES) {
-                    earlierEntities.addAll(ChangedSessions.listEntities());
-                }
             }
             if (openGuards++ == 0) {
                 requests = SentRequests.watchThread();
@@ -240,7 +228,6 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         @Override
         public void prepareCommit(Runnable pending) {
             hasEffectReturned = true;
-            watchUpdates(); // without open-in-view, only the transaction shows the unit
             if ((!hasWritten || !increments.isEmpty()) && TransactionSynchronizationManager.isSynchronizationActive()) {
                 flush = pending;
                 TransactionSynchronizationManager.registerSynchronization(this);

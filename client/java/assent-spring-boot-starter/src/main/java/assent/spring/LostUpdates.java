@@ -1,0 +1,75 @@
+package assent.spring;
+
+import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy;
+import assent.jta.internal.DoubtPolicy.Refusal;
+import assent.spring.steps.StaleEntities;
+import jakarta.persistence.EntityManagerFactory;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.IdentityHashMap;
+import java.util.List;
+import java.util.Set;
+import org.springframework.orm.jpa.EntityManagerFactoryInfo;
+
+/**
+ * Reports an effect of the guard that overwrites another transaction's change of an entity, whoever has called the guard. This
+ * class is loaded only if Hibernate is present.
+ */
+final class LostUpdates {
+    private final DoubtPolicy doubts;
+    /** Set within the guard: the entities that precede it, until their first update. A lock does not refresh them. */
+    private final ThreadLocal<Set<Object>> earlierEntities = new ThreadLocal<>();
+    private final List<EntityManagerFactory> newUnits = new ArrayList<>();
+    private final Set<Object> watchedUnits = createIdentitySet();
+    private volatile boolean hasNewUnits;
+
+    LostUpdates(DoubtPolicy doubts) {
+        this.doubts = doubts;
+    }
+
+    /** A persistence unit may still be starting in the background, so only the next effect adds the listener. */
+    synchronized void noteBean(Object bean) {
+        if (bean instanceof EntityManagerFactory unit) {
+            hasNewUnits = newUnits.add(unit);
+        }
+    }
+
+    /** Watches the thread until the result is run. */
+    Runnable watchEffect() {
+        if (hasNewUnits) {
+            addListeners();
+        }
+        Set<Object> outer = earlierEntities.get();
+        Set<Object> entities = createIdentitySet();
+        entities.addAll(ChangedSessions.listEntities());
+        earlierEntities.set(entities);
+        return () -> earlierEntities.set(outer);
+    }
+
+    /** If so, its connections must be watched too, or the comparison would read a snapshot instead of locking the row. */
+    boolean watchesThread() {
+        return earlierEntities.get() != null;
+    }
+
+    /** Hibernate permits this while other threads flush. */
+    private synchronized void addListeners() {
+        for (EntityManagerFactory unit : newUnits) {
+            if (watchedUnits.add(unit instanceof EntityManagerFactoryInfo info ? info.getNativeEntityManagerFactory() : unit)) {
+                StaleEntities.installForGuard(unit, this::watchesThread, entity -> earlierEntities.get().remove(entity),
+                        this::report);
+            }
+        }
+        newUnits.clear();
+        hasNewUnits = false;
+    }
+
+    private void report(String field) {
+        doubts.report(DoubtfulWork.LOCKS, Refusal.IF_LISTED, "an effect of the guard overwrites " + field + ", which has changed "
+                + "since the entity was loaded. Load it only within the effect, and with LockModeType.PESSIMISTIC_WRITE");
+    }
+
+    private static Set<Object> createIdentitySet() {
+        return Collections.newSetFromMap(new IdentityHashMap<>(2));
+    }
+}
