@@ -54,6 +54,7 @@ import org.springframework.web.bind.annotation.PostMapping;
 import org.springframework.web.bind.annotation.RequestMapping;
 import org.springframework.web.bind.annotation.RestController;
 import org.springframework.web.client.RestTemplate;
+import org.springframework.web.reactive.function.client.WebClient;
 
 /** A handler with {@code Guard.handle} gets each call twice, on HikariCP and on a pool of assent. */
 class ParticipantTest {
@@ -97,11 +98,13 @@ class ParticipantTest {
         private final EntityManager entities;
         private final PlatformTransactionManager manager;
         private final RestTemplate http;
+        private final WebClient webClient;
         private final Set<Integer> rivals = ConcurrentHashMap.newKeySet();
 
-        Participant(JdbcTemplate jdbc, EntityManagerFactory unit, PlatformTransactionManager manager, RestTemplate http)
-                throws SQLException {
+        Participant(JdbcTemplate jdbc, EntityManagerFactory unit, PlatformTransactionManager manager, RestTemplate http,
+                WebClient webClient) throws SQLException {
             this.http = http;
+            this.webClient = webClient;
             this.jdbc = jdbc;
             this.entities = SharedEntityManagerCreator.createSharedEntityManager(unit);
             this.manager = manager;
@@ -116,6 +119,11 @@ class ParticipantTest {
         @Bean
         static RestTemplate http() {
             return new RestTemplate();
+        }
+
+        @Bean
+        static WebClient webClient() {
+            return WebClient.create();
         }
 
         @Bean
@@ -178,11 +186,16 @@ class ParticipantTest {
             });
         }
 
-        @PostMapping("/action/sends/{method}/{status}")
-        void send(@PathVariable("method") String method, @PathVariable("status") int status, HttpServletRequest request,
-                HttpServletResponse response) throws Exception {
+        @PostMapping("/action/sends/{client}/{method}/{status}")
+        void send(@PathVariable("client") String client, @PathVariable("method") String method,
+                @PathVariable("status") int status, HttpServletRequest request, HttpServletResponse response) throws Exception {
             response.setStatus(Guard.unsigned(jdbc.getDataSource()).handle("POST", "/", request::getHeader, null, (own, call) -> {
-                http.execute("http://127.0.0.1:" + request.getLocalPort() + "/other", HttpMethod.valueOf(method), null, null);
+                if (client.equals("webClient")) { // another host name, because each service causes one warning
+                    webClient.method(HttpMethod.valueOf(method)).uri("http://localhost:" + request.getLocalPort() + "/other")
+                            .retrieve().toBodilessEntity().block();
+                } else {
+                    http.execute("http://127.0.0.1:" + request.getLocalPort() + "/other", HttpMethod.valueOf(method), null, null);
+                }
                 if (status == 409) {
                     throw new Guard.Refusal("no funds");
                 }
@@ -280,9 +293,11 @@ class ParticipantTest {
                 check(port, situation, doubtful && refuses, doubtful && !refuses);
             }
             checkFailedCallback(port);
-            checkRequest(port, "POST", 200, List.of());
-            checkRequest(port, "GET", 409, List.of());
-            checkRequest(port, "POST", 409, "intended".equals(list) ? List.of() : List.of(true));
+            for (String client : List.of("template", "webClient")) {
+                checkRequest(port, client + "/POST", 200, List.of());
+                checkRequest(port, client + "/GET", 409, List.of());
+                checkRequest(port, client + "/POST", 409, "intended".equals(list) ? List.of() : List.of(true));
+            }
             check(port, new Situation("stale/0", "action", null, -1, -1), false, false);
             check(port, new Situation("stale/5", "action", "Account.balance", "refused".equals(list) ? 0 : 4, 10),
                     "refused".equals(list), list == null);
@@ -336,10 +351,10 @@ class ParticipantTest {
         assertEquals(refused ? situation.refusedBalance : situation.balance, readBalance(POSTGRESQL, account), found);
     }
 
-    private static void checkRequest(int port, String method, int status, List<Boolean> expected) {
+    private static void checkRequest(int port, String way, int status, List<Boolean> expected) {
         List<String> warnings = collectWarnings("assent.spring", "This may be", () -> assertEquals(status,
-                send(port, UUID.randomUUID().toString(), "action", "sends/" + method, status).statusCode()));
-        assertEquals(expected, warnings.stream().map(each -> each.contains("request to 127.0.0.1:" + port + " and")).toList(),
+                send(port, UUID.randomUUID().toString(), "action", "sends/" + way, status).statusCode()));
+        assertEquals(expected, warnings.stream().map(each -> each.matches(".*request to \\S+:" + port + " and.*")).toList(),
                 warnings.toString());
     }
 
