@@ -551,6 +551,25 @@ def test_a_repeatable_call_loses_no_update(participant, has_rival, op):
     assert participant.read_stored() == (90 if op == "action" else 100) + 5 * has_rival
 
 
+@pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient", "flask-session-psycopg"])
+@pytest.mark.parametrize("rival", [0, 5])
+@pytest.mark.parametrize("way", ["consume", "action", "try"])
+def test_a_block_without_an_adapter_reports_a_lost_update(participant, rival, way, caplog):
+    participant.begin()
+    guard, name = assent.Guard(key=None, strict="all"), secrets.token_hex(8)
+    request = make_request(way, name)
+    opened = contextlib.nullcontext("bank") if participant.handle == "alias" else orm.Session(participant.engine)
+    with opened as handle, stacks.expect_report("logged" if rival else "", "overwrites a row of account", caplog):
+        with guard.consume(handle, {"id": name}, consumer="debits") if way == "consume" else guard.enter(handle, request):
+            key = participant.account
+            row = DjangoAccount.objects.using(handle).get(id=key) if handle == "bank" else handle.get(Account, key)
+            participant.server.run(f"update account set balance = balance + {rival} where id = '{key}'")
+            row.balance -= 10
+            if handle == "bank":
+                row.save()
+    assert participant.read_stored() == 90
+
+
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient"])
 @pytest.mark.parametrize("changes, statuses, stored", [
     ([], [200], 90), (["rival"], [500, 200], 95), (["rival"] * 2, [500, 500, 200], 100),

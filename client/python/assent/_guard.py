@@ -14,7 +14,7 @@ from ._errors import Error, Refused
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
 from ._held_blocks import announce_hold, await_held_blocks
 from ._local import Local, is_connector, open_local
-from ._overwrites import RepeatableOverwrites
+from ._overwrites import LOST_IN_BLOCK, Overwrites, RepeatableOverwrites
 from ._rows import FIRST_STATES, TRIED, Rows
 from ._savepoints import Markers, NoWrite, check_losses, explain_no_write, has_only_counted_writes, has_work
 from ._scope import (
@@ -31,7 +31,7 @@ from ._scope import (
     warn_once,
     warn_or_refuse,
 )
-from ._unseen_writes import Tables
+from ._unseen_writes import Tables, list_views
 
 Headers = Mapping[str, object] | Iterable[tuple[str, object]] | None
 
@@ -239,7 +239,7 @@ class GuardedBlock:
                 await local.database.begin_discarding()
             try:
                 with scope:
-                    if overwrites := verdict == "RUN" and self._watch_overwrites(handler, outer):
+                    if overwrites := verdict == "RUN" and await self._watch_overwrites(handler, outer):
                         await overwrites.lock_rows(local)
                     yield reported
                     await local.flush()
@@ -275,14 +275,19 @@ class GuardedBlock:
             else:
                 self._report_idleness()
 
-    def _watch_overwrites(self, handler: Handler | None, outer: Scope | None) -> RepeatableOverwrites | None:
-        """The application can protect an action with a lock of its own, unless the commit waits for a response."""
-        op = self._call.op
-        if not self.is_delivered or not (op in ("compensate", "cancel", "confirm") or (op == "action" and handler)):
+    async def _watch_overwrites(self, handler: Handler | None, outer: Scope | None) -> RepeatableOverwrites | None:
+        """Return the watch if it may fail the call.  Otherwise it warns: a try is not repeated, a consumer's failure
+        may drop its message, and an action that commits before its response may rely on a lock of the application."""
+        op, local = self._call.op, self._local
+        if not self.is_delivered or not local.has_framework:
             return None
-        self._local.watch_overwrites(overwrites := RepeatableOverwrites(self._call.xid, self._call.branch))
+        if op in ("compensate", "cancel", "confirm") or (op == "action" and handler):
+            overwrites: Overwrites = RepeatableOverwrites(self._call.xid, self._call.branch)
+        else:
+            overwrites = Overwrites(await list_views(local) if local.database.KINDS else (), LOST_IN_BLOCK)
+        local.watch_overwrites(overwrites)
         overwrites.loaded_earlier = outer.loaded if isinstance(outer, HandlerScope) else {}
-        return overwrites
+        return overwrites if isinstance(overwrites, RepeatableOverwrites) else None
 
     def _find_missed_rows(self, scope: Block) -> Callable[[], None] | None:
         """Return what reports them.  Call it before the guard's own writes."""
