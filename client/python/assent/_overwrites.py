@@ -35,8 +35,8 @@ LOST = (
     "outside the locks of their callers: load the row with SELECT FOR UPDATE in the step"
 )
 LOST_IN_BLOCK = (
-    "a guarded block overwrites a row of {} that another transaction has changed since it was loaded: load the row "
-    "within the block, with SELECT FOR UPDATE"
+    "a guarded block overwrites a row of {} that has changed since it was loaded: load the row within the block, "
+    "with SELECT FOR UPDATE"
 )
 LOST_IN_REQUEST = (
     "a joined request updates a row of {}, which it has read without a lock and which has changed since.  A lock of "
