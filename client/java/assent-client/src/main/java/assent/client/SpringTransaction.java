@@ -40,15 +40,14 @@ final class SpringTransaction {
     }
 
     static <T> T run(DataSource given, LocalTransaction.Work<T> work) throws SQLException {
-        HandlerWatch watch = HandlerWatch.CURRENT.get();
-        List<Runnable> ends = new ArrayList<>();
-        watch.enterGuard();
+        HandlerWatch handler = HandlerWatch.CURRENT.get();
+        handler.enterGuard();
+        List<HandlerWatch> watches = new ArrayList<>(List.of(handler));
         try {
-            findStarters().forEach(starter -> ends.add(starter.watchEffect()));
-            return runWatched(given, work, watch);
+            findStarters().forEach(starter -> watches.add(starter.watchEffect()));
+            return runWatched(given, work, watches);
         } finally {
-            ends.forEach(Runnable::run);
-            watch.leaveGuard();
+            watches.forEach(HandlerWatch::leaveGuard);
         }
     }
 
@@ -56,7 +55,8 @@ final class SpringTransaction {
         return GuardContext.FACTORIES.stream().flatMap(beans -> beans.getBeanProvider(HandlerWatch.Factory.class).stream());
     }
 
-    private static <T> T runWatched(DataSource given, LocalTransaction.Work<T> work, HandlerWatch watch) throws SQLException {
+    private static <T> T runWatched(DataSource given, LocalTransaction.Work<T> work, List<HandlerWatch> watches)
+            throws SQLException {
         DataSource source = given instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : given;
         PlatformTransactionManager manager = findManager(source);
         boolean enclosed = TransactionSynchronizationManager.isActualTransactionActive();
@@ -97,7 +97,9 @@ final class SpringTransaction {
         if (result instanceof Guard.Verdict verdict && verdict != Guard.Verdict.RUN) {
             TransactionSynchronizationManager.getResourceMap().values().forEach(SpringTransaction::discardChanges);
         }
-        watch.prepareCommit(status::flush);
+        for (HandlerWatch watch : watches) {
+            watch.prepareCommit(status::flush);
+        }
         commit(manager, status);
         return result;
     }

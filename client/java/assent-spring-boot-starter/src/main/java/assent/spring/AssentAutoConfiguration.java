@@ -23,6 +23,7 @@ import org.springframework.context.annotation.ConditionContext;
 import org.springframework.context.annotation.Conditional;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
+import org.springframework.context.annotation.Lazy;
 import org.springframework.core.env.Environment;
 import org.springframework.core.type.AnnotatedTypeMetadata;
 import org.springframework.transaction.TransactionManager;
@@ -74,8 +75,10 @@ public class AssentAutoConfiguration {
         return new ForeignPools(beans, AssentProperties.bind(environment));
     }
 
+    /** The guard looks it up, also while the context closes and creates no more beans. */
     @Bean
-    HandlerWatch.Factory assentHandlerWatches(ForeignPools pools) {
+    @Lazy(false)
+    static HandlerWatch.Factory assentHandlerWatches(ForeignPools pools) {
         return pools.unguardedWrites();
     }
 

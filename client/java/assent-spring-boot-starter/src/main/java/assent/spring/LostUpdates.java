@@ -1,5 +1,6 @@
 package assent.spring;
 
+import assent.client.internal.HandlerWatch;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.DoubtPolicy.Refusal;
@@ -11,10 +12,12 @@ import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Set;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
- * Reports an effect of the guard that overwrites another transaction's change of an entity, whoever has called the guard. This
- * class is loaded only if Hibernate is present.
+ * Reports an effect of the guard that loses a change of an entity: that of another transaction, or its own in a persistence unit
+ * that does not take part. This class is loaded only if Hibernate is present.
  */
 final class LostUpdates {
     private final DoubtPolicy doubts;
@@ -23,6 +26,31 @@ final class LostUpdates {
     private final List<EntityManagerFactory> newUnits = new ArrayList<>();
     private final Set<Object> watchedUnits = createIdentitySet();
     private volatile boolean hasNewUnits;
+
+    private final class Effect implements HandlerWatch, TransactionSynchronization {
+        private final Set<Object> outer = earlierEntities.get();
+
+        @Override
+        public void prepareCommit(Runnable flush) {
+            if (TransactionSynchronizationManager.isSynchronizationActive()) {
+                TransactionSynchronizationManager.registerSynchronization(this);
+            }
+        }
+
+        @Override
+        public void beforeCommit(boolean readOnly) {
+            if (ChangedSessions.hasUnjoinedChanges()) {
+                doubts.report(DoubtfulWork.CLOSED_SESSIONS, Refusal.IF_LISTED, "an effect of the guard has changed an entity of "
+                        + "another persistence unit than that of its transaction, which does not write it. Give each unit its "
+                        + "own DataSource bean, and pass that of the entity to the guard");
+            }
+        }
+
+        @Override
+        public void leaveGuard() {
+            earlierEntities.set(outer);
+        }
+    }
 
     LostUpdates(DoubtPolicy doubts) {
         this.doubts = doubts;
@@ -35,16 +63,15 @@ final class LostUpdates {
         }
     }
 
-    /** Watches the thread until the result is run. */
-    Runnable watchEffect() {
+    HandlerWatch watchEffect() {
         if (hasNewUnits) {
             addListeners();
         }
-        Set<Object> outer = earlierEntities.get();
+        Effect effect = new Effect();
         Set<Object> entities = createIdentitySet();
         entities.addAll(ChangedSessions.listEntities());
         earlierEntities.set(entities);
-        return () -> earlierEntities.set(outer);
+        return effect;
     }
 
     /** If so, its connections must be watched too, or the comparison would read a snapshot instead of locking the row. */

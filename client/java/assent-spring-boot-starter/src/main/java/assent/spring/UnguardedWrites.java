@@ -50,8 +50,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     }
 
     @Override
-    public Runnable watchEffect() {
-        return HAS_ENTITIES ? lostUpdates.watchEffect() : () -> { };
+    public HandlerWatch watchEffect() {
+        return HAS_ENTITIES ? lostUpdates.watchEffect() : HandlerWatch.NONE;
     }
 
     void noteBean(Object bean) {

@@ -49,9 +49,9 @@ public final class CallThreads {
         IS_WORKER.set(false);
     }
 
-    /** Like {@link #noteCall}, for a transaction that the application manages. Its outcome may never become known. */
+    /** Like {@link #noteArrival}, for a transaction that the application manages. Its outcome may never become known. */
     public static void noteForeignCall() {
-        noteCall();
+        noteArrival();
         if (OPEN.get().get() == 0) {
             UNCOMMITTED.incrementAndGet();
         }

@@ -10,9 +10,9 @@ public interface HandlerWatch {
         /** {@code route} is null if it is unknown, and {@code op} is the call's {@code Assent-Op}. */
         HandlerWatch createWatch(String route, String op);
 
-        /** Watches one transaction of the guard, also outside a handler, until the result is run. */
-        default Runnable watchEffect() {
-            return () -> { };
+        /** Watches one transaction of the guard, also outside a handler. It has been entered, and must be left. */
+        default HandlerWatch watchEffect() {
+            return NONE;
         }
 
         /** False if the thread's dirty sessions of Hibernate only have values without {@code equals}. */

@@ -1,0 +1,129 @@
+package assent.steps;
+
+import static assent.steps.Service.POSTGRESQL;
+import static assent.steps.Service.openAccount;
+import static assent.steps.Service.readBalance;
+import static assent.steps.StepsTest.collectWarnings;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import assent.client.Guard;
+import jakarta.persistence.EntityManager;
+import java.sql.SQLException;
+import java.util.List;
+import java.util.UUID;
+import java.util.concurrent.FutureTask;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.springframework.beans.factory.DisposableBean;
+import org.springframework.boot.WebApplicationType;
+import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.orm.jpa.persistenceunit.PersistenceManagedTypes;
+import org.springframework.orm.jpa.vendor.HibernateJpaVendorAdapter;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/** The guard in an application that receives messages and has no servlet. */
+class ListenerTest {
+    private static final String CREDIT = "update account set balance = balance + 1 where id = ?";
+
+    @EnableAutoConfiguration
+    static class Listener implements DisposableBean {
+        private final JdbcTemplate jdbc;
+        private final TransactionTemplate transaction;
+        private Guard.Effect lastEffect;
+
+        Listener(JdbcTemplate jdbc, TransactionTemplate transaction) throws SQLException {
+            this.jdbc = jdbc;
+            this.transaction = transaction;
+            Guard.unsigned(jdbc.getDataSource()).createTable();
+        }
+
+        void consume(Guard.Effect effect) throws SQLException {
+            Guard.unsigned(jdbc.getDataSource()).consume("credits", UUID.randomUUID().toString(), effect);
+        }
+
+        void creditInOwnTransaction(int account) {
+            transaction.executeWithoutResult(status -> Shop.run(() -> {
+                Guard.consume(DataSourceUtils.getConnection(jdbc.getDataSource()), "credits", UUID.randomUUID().toString());
+                jdbc.update(CREDIT, account);
+            }));
+        }
+
+        @Override
+        public void destroy() throws SQLException {
+            if (lastEffect != null) {
+                consume(lastEffect);
+            }
+        }
+    }
+
+    private static ConfigurableApplicationContext start(String setting) {
+        return new SpringApplicationBuilder(Listener.class).web(WebApplicationType.NONE)
+                .properties("assent.nodes=" + Service.NODES, "spring.datasource.url=" + POSTGRESQL, setting).run();
+    }
+
+    @ParameterizedTest
+    @CsvSource({"0, assent.refused=closed-sessions", "1, assent.refused=closed-sessions", "1, assent.strict=all"})
+    void aChangeInAnotherPersistenceUnitIsReported(int amount, String setting) throws Exception {
+        int account = openAccount(POSTGRESQL);
+        LocalContainerEntityManagerFactoryBean second = new LocalContainerEntityManagerFactoryBean();
+        try (ConfigurableApplicationContext context = start(setting)) {
+            second.setDataSource(context.getBean(DataSource.class));
+            second.setManagedTypes(PersistenceManagedTypes.of(Shop.Account.class.getName()));
+            second.setJpaVendorAdapter(new HibernateJpaVendorAdapter());
+            second.afterPropertiesSet();
+            EntityManager entities = SharedEntityManagerCreator.createSharedEntityManager(second.getObject());
+            Listener listener = context.getBean(Listener.class);
+            Guard.Effect effect = (connection, call) -> {
+                entities.find(Shop.Account.class, account).balance += amount;
+                listener.jdbc.update(CREDIT, account);
+            };
+            if (amount > 0 && setting.contains("refused")) {
+                assertTrue(assertThrows(SQLException.class, () -> listener.consume(effect)).getMessage()
+                        .contains("another persistence unit"));
+                assertEquals(0, readBalance(POSTGRESQL, account));
+            } else {
+                assertEquals(amount, collectWarnings("assent.spring", "This may be", () -> listener.consume(effect)).size());
+                assertEquals(1, readBalance(POSTGRESQL, account));
+            }
+        } finally {
+            second.destroy();
+        }
+    }
+
+    @Test
+    void theFirstCallMayComeWhileALazyContextCloses() {
+        int account = openAccount(POSTGRESQL);
+        try (ConfigurableApplicationContext context = start("spring.main.lazy-initialization=true")) {
+            Listener listener = context.getBean(Listener.class);
+            listener.lastEffect = (connection, call) -> listener.jdbc.update(CREDIT, account);
+        }
+        assertEquals(1, readBalance(POSTGRESQL, account));
+    }
+
+    /** The first thread leaves a transaction whose outcome is unknown, so that the second could be its worker. */
+    @Test
+    void aThreadThatEntersTheGuardItselfIsNoWorker() {
+        int account = openAccount(POSTGRESQL);
+        try (ConfigurableApplicationContext context = start("assent.strict=all")) {
+            assertEquals(List.of(), collectWarnings("assent.jta", "This may be", () -> {
+                for (int i = 0; i < 2; i++) {
+                    FutureTask<Void> task = new FutureTask<>(
+                            () -> context.getBean(Listener.class).creditInOwnTransaction(account), null);
+                    new Thread(task).start();
+                    task.get();
+                }
+            }));
+        }
+        assertEquals(2, readBalance(POSTGRESQL, account));
+    }
+}
