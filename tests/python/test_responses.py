@@ -564,6 +564,8 @@ def test_a_block_without_an_adapter_reports_a_lost_update(participant, rival, wa
             key = participant.account
             row = DjangoAccount.objects.using(handle).get(id=key) if handle == "bank" else handle.get(Account, key)
             participant.server.run(f"update account set balance = balance + {rival} where id = '{key}'")
+            if way == "try" and handle != "bank":  # too late: the session returns the same object with its old values
+                row = handle.scalars(sqlalchemy.select(Account).filter_by(id=key).with_for_update()).one()
             row.balance -= 10
             if handle == "bank":
                 row.save()

@@ -26,6 +26,7 @@ RowKey = tuple[str, str]  # a table, and the repr() of a primary key
 Reader = Callable[[Any, bool], Sequence[object] | None]
 
 COMPARABLE_TYPES = {type(None), bool, int, float, str, dict, list, decimal.Decimal, datetime.date, uuid.UUID}
+WORD = re.compile(r"[\w$]+")
 ROWS_MAX = 10_000
 CALLS_MAX = 10_000
 UNSUPPORTED = "0A000"
@@ -68,14 +69,20 @@ class Overwrites:
         self.held: set[RowKey] = set()  # the rows that no other transaction can change any more
         self.is_reading = False
         self._locking_reads: set[str] = set()
+        self._earlier_reads: set[str] = set()  # the tables that were read before any lock
         self._initial: dict[RowKey, Sequence[object] | None] = {}  # of locked rows, without the call's own changes
 
     def note_statement(self, sql: object) -> None:
         if isinstance(sql, str) and LOCKING_READ.search(text := sql.lower()):
-            self._locking_reads.update(re.findall(r"[\w$]+", text))
+            self._locking_reads.update(WORD.findall(text))
+        elif isinstance(sql, str) and text.startswith("select"):
+            self._earlier_reads.update(set(WORD.findall(text)) - self._locking_reads)
 
-    def needs_check(self, key: RowKey) -> bool:
-        return key not in self.held and key[0].lower() not in self._locking_reads
+    def needs_check(self, key: RowKey, has_identity_map: bool = False) -> bool:
+        """A query with a lock does not refresh the objects that an identity map already holds."""
+        table = key[0].lower()
+        is_locked = table in self._locking_reads and not (has_identity_map and table in self._earlier_reads)
+        return key not in self.held and not is_locked
 
     def compare(self, connection: object, key: RowKey, loaded: Sequence[object], reader: Reader) -> None:
         """An update is about to replace the values `loaded`."""

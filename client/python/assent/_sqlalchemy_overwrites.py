@@ -36,7 +36,7 @@ def check_update(mapper: Any, connection: Connection, instance: object) -> None:
     if overwrites is None or mapper.version_id_col is not None:
         return
     state: Any = inspect(instance)
-    if not overwrites.needs_check(key := identify_row(mapper, instance)):
+    if not overwrites.needs_check(key := identify_row(mapper, instance), has_identity_map=True):
         return
     unmodified = state.unmodified
     loaded = {

@@ -14,6 +14,7 @@ import assent.client.Guard;
 import assent.steps.Shop.Code;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
+import jakarta.persistence.LockModeType;
 import jakarta.servlet.http.HttpServlet;
 import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
@@ -30,6 +31,7 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.function.Supplier;
 import java.util.logging.Level;
 import java.util.logging.Logger;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -223,10 +225,13 @@ class ParticipantTest {
         }
 
         /** As a broker's listener, which has no request. */
-        String consume(String message, int id) {
+        String consume(String message, int id, boolean locksLate) {
             try {
                 Guard.unsigned(jdbc.getDataSource()).consumeMessage("debits", name -> message, (own, call) -> {
                     debitBesideRival(own, id);
+                    if (locksLate) {
+                        entities.lock(entities.find(Shop.Account.class, id), LockModeType.PESSIMISTIC_WRITE);
+                    }
                     entities.flush();
                 });
                 return "status 200";
@@ -311,7 +316,7 @@ class ParticipantTest {
     /** A refusal makes the result correct, because the call is repeated. */
     @ParameterizedTest
     @CsvSource({"true, view, locks", "true, handler,", "false, handler, locks", "false, view,", "false, listener,",
-        "true, listener, locks", "true, jta-listener, locks"})
+        "true, listener, locks", "true, jta-listener, locks", "false, late-lock-listener, locks"})
     void anEffectThatLosesAnUpdateIsReported(boolean isPostgresql, String way, String refused) throws Exception {
         int port = Service.findFreePort();
         String database = isPostgresql ? POSTGRESQL : MARIADB;
@@ -326,10 +331,9 @@ class ParticipantTest {
             List<String> responses = new ArrayList<>();
             Participant participant = context.getBean(Participant.class);
             String message = UUID.randomUUID().toString();
+            Supplier<String> deliver = () -> participant.consume(message, account, way.startsWith("late"));
             List<String> warnings = collectWarnings("assent.spring", "This may be", () -> responses.addAll(
-                    way.endsWith("listener")
-                            ? List.of(participant.consume(message, account), participant.consume(message, account))
-                            : callTwice(port, "action", "race", account)));
+                    way.endsWith("listener") ? List.of(deliver.get(), deliver.get()) : callTwice(port, "action", "race", account)));
             assertTrue(responses.get(0).contains(refused == null ? "status 200" : "Account.balance"), responses.get(0));
             assertEquals("status 200", responses.get(1));
             assertEquals(refused == null ? List.of(true) : List.of(),

@@ -13,6 +13,7 @@ import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
+import jakarta.persistence.LockModeType;
 import java.net.URI;
 import java.sql.Connection;
 import java.util.List;
@@ -27,6 +28,7 @@ import java.util.stream.IntStream;
 import org.apache.ibatis.session.ExecutorType;
 import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** Steps in a service that refuses doubtful work, except that of the step "take", and whose pool has four connections. */
@@ -55,6 +57,10 @@ record StepResultChecks(Service s) {
             Shop.Account row = s.stock.load(account);
             if (!runs.contains(amount)) {
                 Service.connect(s.database).update("update account set balance = balance + 5 where id = ?", account);
+            }
+            if (amount < 0) { // too late, because a lock does not refresh an entity
+                SharedEntityManagerCreator.createSharedEntityManager(s.context.getBean(EntityManagerFactory.class))
+                        .lock(row, LockModeType.PESSIMISTIC_WRITE);
             }
             runs.add(amount);
             row.balance += amount;

@@ -21,7 +21,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  */
 final class LostUpdates {
     private final DoubtPolicy doubts;
-    /** Set within the guard: the entities that precede it, until their first update. A lock does not refresh them. */
+    /** Set within the guard: the entities that precede it or their lock, until their first update. */
     private final ThreadLocal<Set<Object>> earlierEntities = new ThreadLocal<>();
     private final List<EntityManagerFactory> newUnits = new ArrayList<>();
     private final Set<Object> watchedUnits = createIdentitySet();
@@ -83,8 +83,7 @@ final class LostUpdates {
     private synchronized void addListeners() {
         for (EntityManagerFactory unit : newUnits) {
             if (watchedUnits.add(unit instanceof EntityManagerFactoryInfo info ? info.getNativeEntityManagerFactory() : unit)) {
-                StaleEntities.installForGuard(unit, this::watchesThread, entity -> earlierEntities.get().remove(entity),
-                        this::report);
+                StaleEntities.installForGuard(unit, earlierEntities::get, this::report);
             }
         }
         newUnits.clear();

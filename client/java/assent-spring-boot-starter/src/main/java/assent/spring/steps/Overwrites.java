@@ -2,10 +2,13 @@ package assent.spring.steps;
 
 import assent.client.AssentException;
 import assent.jta.DoubtfulWork;
+import java.util.Collections;
 import java.util.Comparator;
 import java.util.HashMap;
+import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 
 /**
  * The lost updates of one call of a step or callback. Those run concurrently, and callbacks run outside the locks of their
@@ -16,6 +19,8 @@ final class Overwrites {
     private final Doubts.Call doubt;
     /** For each row by its entity name and id, what locks it in the thread's transaction. */
     private final Map<List<Object>, Runnable> locks = new HashMap<>();
+    /** The entities that were loaded without a lock. A later lock does not refresh them. */
+    final Set<Object> unlockedLoads = Collections.newSetFromMap(new IdentityHashMap<>(2));
     private boolean isStale;
 
     Overwrites(Doubts.Call doubt) {

@@ -10,13 +10,13 @@ import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
-import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
-import java.util.function.Predicate;
+import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.event.spi.EventType;
+import org.hibernate.event.spi.PostLoadEvent;
 import org.hibernate.event.spi.PreUpdateEvent;
 import org.hibernate.event.spi.PreUpdateEventListener;
 import org.hibernate.persister.entity.EntityPersister;
@@ -31,6 +31,8 @@ import org.springframework.orm.jpa.SharedEntityManagerCreator;
  */
 public final class StaleEntities {
     private static final Pattern LOCKED = Pattern.compile("PESSIMISTIC.*|UPGRADE.*|WRITE");
+    /** A batch may clear its session to save memory. */
+    private static final int NOTED_LOADS_MAX = 10_000;
 
     private final AssentJta jta;
     private final StepTransactions transactions;
@@ -49,6 +51,11 @@ public final class StaleEntities {
         for (EntityManagerFactory factory : beans.getBeansOfType(EntityManagerFactory.class).values()) {
             StoredRows.findListeners(factory).ifPresent(events -> {
                 events.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(event -> check.checkUpdate(event, factory));
+                events.getEventListenerGroup(EventType.POST_LOAD).appendListener(event -> {
+                    if (check.jta.isActive() && check.jta.getResource(Overwrites.class) instanceof Overwrites overwrites) {
+                        noteLoad(event, overwrites.unlockedLoads);
+                    }
+                });
                 events.getEventListenerGroup(EventType.PRE_INSERT).appendListener(event -> {
                     check.noteFirstWrite(event.getEntity());
                     return false;
@@ -64,25 +71,34 @@ public final class StaleEntities {
     /**
      * Finds the lost updates of the guard's effects, and passes each field to {@code report}.
      *
-     * @param isEarly whether the handler has loaded an entity before the effect. A lock does not refresh such an entity
+     * @param unlockedLoads the entities that were loaded before the thread's effect or without a lock; null outside an effect
      */
-    public static void installForGuard(EntityManagerFactory factory, BooleanSupplier isInEffect, Predicate<Object> isEarly,
+    public static void installForGuard(EntityManagerFactory factory, Supplier<Set<Object>> unlockedLoads,
             Consumer<String> report) {
         StoredRows rows = new StoredRows();
         PreUpdateEventListener listener = event -> {
             EntityPersister persister = event.getPersister();
-            if (!isInEffect.getAsBoolean() || event.getOldState() == null || persister.isVersioned()) {
+            if (unlockedLoads.get() == null || event.getOldState() == null || persister.isVersioned()) {
                 return false;
             }
             SharedSessionContractImplementor session = StoredRows.findSession(event);
-            if (isEarly.test(event.getEntity()) || !isLocked(event.getEntity(), session)) {
+            if (unlockedLoads.get().remove(event.getEntity()) || !isLocked(event.getEntity(), session)) {
                 Optional.ofNullable(rows.findOverwrittenField(event, session, !rows.isView(persister, session)))
                         .ifPresent(field -> report.accept(persister.getEntityName() + "." + field));
             }
             return false;
         };
-        StoredRows.findListeners(factory)
-                .ifPresent(events -> events.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(listener));
+        StoredRows.findListeners(factory).ifPresent(events -> {
+            events.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(listener);
+            events.getEventListenerGroup(EventType.POST_LOAD).appendListener(event -> noteLoad(event, unlockedLoads.get()));
+        });
+    }
+
+    private static void noteLoad(PostLoadEvent event, Set<Object> unlockedLoads) {
+        if (unlockedLoads != null && unlockedLoads.size() < NOTED_LOADS_MAX && event.getSession() != null
+                && !isLocked(event.getEntity(), event.getSession())) {
+            unlockedLoads.add(event.getEntity());
+        }
     }
 
     /** No step can change a row after the transaction has written it. */
@@ -134,7 +150,8 @@ public final class StaleEntities {
                         null);
             }
         } else if (jta.getResource(Overwrites.class) instanceof Overwrites overwrites && !persister.isVersioned()
-                && !overwrites.holds(persister.getEntityName(), event.getId()) && !isLocked(event.getEntity(), session)
+                && !overwrites.holds(persister.getEntityName(), event.getId())
+                && (overwrites.unlockedLoads.contains(event.getEntity()) || !isLocked(event.getEntity(), session))
                 && rows.findOverwrittenField(event, session,
                         overwrites.isCallback() || !rows.isView(persister, session)) != null) {
             Object id = event.getId();
