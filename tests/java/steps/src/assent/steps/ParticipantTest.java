@@ -333,7 +333,8 @@ class ParticipantTest {
             String message = UUID.randomUUID().toString();
             Supplier<String> deliver = () -> participant.consume(message, account, way.startsWith("late"));
             List<String> warnings = collectWarnings("assent.spring", "This may be", () -> responses.addAll(
-                    way.endsWith("listener") ? List.of(deliver.get(), deliver.get()) : callTwice(port, "action", "race", account)));
+                    way.endsWith("listener") ? List.of(deliver.get(), deliver.get())
+                            : callTwice(port, "action", "race", account)));
             assertTrue(responses.get(0).contains(refused == null ? "status 200" : "Account.balance"), responses.get(0));
             assertEquals("status 200", responses.get(1));
             assertEquals(refused == null ? List.of(true) : List.of(),
