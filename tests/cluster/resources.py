@@ -168,8 +168,9 @@ def write_until_refused(cluster: Cluster) -> list[str]:
     xids, refusals = [], 0
     for _ in range(5000):
         body = make_transaction()
-        status, text = cluster.send("POST", BEGIN, body)
-        assert status in (200, 429, 507), text
+        status, text = until(lambda body=body: (sent := cluster.send("POST", BEGIN, body))[0] != 429 and sent,
+                             "the earlier commands are written")
+        assert status in (200, 507), text
         xids += [str(body["xid"])] if status == 200 else []
         refusals = refusals + 1 if status == 507 else 0
         if refusals == 100:
@@ -215,8 +216,7 @@ def test_full_followers_refuse_commands_and_catch_up() -> None:
         resize_second, resize_third = (stack.enter_context(node.mount_volume("14m")) for node in (second, third))
         cluster.start()
         until(lambda: cluster.ctl("member", "transfer", "3") and cluster.find_leader() is third, "the third node leads")
-        # Refusals alone do not mean that its disk is full: it also refuses while accepted entries are being written.
-        until(lambda: write_until_refused(cluster) is not None and "office_handed_over" in third.read_log(),
+        until(lambda: write_until_refused(cluster) is not None and cluster.find_leader() is not third,
               "the full leader hands over")
         write_until_refused(cluster)
         resize_second("200m")
