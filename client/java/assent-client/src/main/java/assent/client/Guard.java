@@ -146,7 +146,7 @@ public final class Guard {
             throw new IllegalStateException("the guard needs an open transaction");
         }
         CallThreads.noteForeignCall();
-        return new GuardRows(connection, call, call.scopedKey(), 0).enter();
+        return CallSites.noteEntry(call, new GuardRows(connection, call, call.scopedKey(), 0).enter());
     }
 
     /**
@@ -221,7 +221,7 @@ public final class Guard {
         return LocalTransaction.run(dataSource, (connection, fenced) -> {
             OutboxParent.enter(connection, call);
             GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);
-            Verdict verdict = fenced ? rows.enter() : rows.enterUnfinished();
+            Verdict verdict = CallSites.noteEntry(call, fenced ? rows.enter() : rows.enterUnfinished());
             if (verdict == Verdict.RUN) {
                 effect.apply(connection, call);
                 // If the effect swallows an error that ended the transaction, the commit would still succeed:

@@ -1,6 +1,7 @@
 package assent.client;
 
 import assent.client.internal.CallThreads;
+import assent.client.internal.GuardEntry;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Map;
@@ -40,6 +41,11 @@ final class LocalTransaction {
             SpringTransaction.warnUnlessCommitted(state.xid());
         }
         return state;
+    }
+
+    /** Returns false if the application has no starter. Throws if that refuses the call. */
+    static boolean passToStarter(GuardEntry entry) {
+        return HAS_SPRING && SpringTransaction.passToStarter(entry);
     }
 
     /** Whether {@code assent.strict} is set, as a system property or in a Spring application. */

@@ -1,6 +1,7 @@
 package assent.client;
 
 import assent.client.internal.GuardBegin;
+import assent.client.internal.GuardEntry;
 import assent.client.internal.GuardScope;
 import assent.client.internal.HandlerWatch;
 import java.lang.System.Logger.Level;
@@ -49,6 +50,12 @@ final class SpringTransaction {
         } finally {
             watches.forEach(HandlerWatch::leaveGuard);
         }
+    }
+
+    static boolean passToStarter(GuardEntry entry) {
+        List<HandlerWatch.Factory> starters = findStarters().toList();
+        starters.forEach(starter -> starter.noteEntry(entry));
+        return !starters.isEmpty();
     }
 
     private static Stream<HandlerWatch.Factory> findStarters() {

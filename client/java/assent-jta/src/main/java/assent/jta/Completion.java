@@ -197,7 +197,7 @@ final class Completion {
             isGlobal = hasGlobalWork(writers);
             for (Branch branch : isGlobal ? branches : List.<Branch>of()) {
                 if (branch.lease != null) {
-                    branch.lease.tables().increments.report(jta.doubtPolicy());
+                    branch.lease.tables().increments.report(jta.doubtPolicy(), DoubtfulWork.EMPTY_ACTIONS);
                 }
             }
             if (needsTwoPhases(writers) && !isDeferred()) {

@@ -34,7 +34,13 @@ public enum DoubtfulWork {
     /** The choice of a schema or database outlasts its connection, or it or a filter of Hibernate does not reach a step. */
     SCHEMAS,
     /** A step or a guarded action fails after it has sent a request that takes no part in its transaction. */
-    SENT_REQUESTS;
+    SENT_REQUESTS,
+    /** A consumer, or a guarded action or try that no servlet handles, changes no row, or one of its increments none. */
+    EMPTY_EFFECTS,
+    /** A consumer writes before or after the guard, or although the guard has skipped its message. */
+    LISTENER_WRITES,
+    /** The guard skips work because other code has handled the same call, or the same message under the same name. */
+    SHARED_GUARDS;
 
     /** Not part of the API. Its name in a property. */
     public String formatName() {

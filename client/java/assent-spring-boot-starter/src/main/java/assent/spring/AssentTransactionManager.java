@@ -19,7 +19,6 @@ import org.springframework.transaction.NestedTransactionNotSupportedException;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.UnexpectedRollbackException;
-import org.springframework.transaction.interceptor.TransactionAttribute;
 import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.transaction.jta.JtaTransactionObject;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
@@ -124,7 +123,6 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         if (changed != null) {
             jta.putResource(ChangedSessions.class, changed);
         }
-        jta.putResource(TransactionDefinition.class, definition);
         if (definition.getIsolationLevel() != TransactionDefinition.ISOLATION_DEFAULT) {
             jta.setTransactionIsolation(definition.getIsolationLevel());
         }
@@ -187,16 +185,15 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
                 && !jta.getRollbackOnly() && (jta.hasEffects() || jta.getResource(WRITING_METHOD) != null)
                 && ChangedSessions.hasUnflushedChanges()) {
             reportDroppedChanges(jta, TransactionSynchronizationManager.getCurrentTransactionName());
-        } else if (status.isNewTransaction() && jta.isActive() && !jta.getRollbackOnly()
-                && jta.getResource(TransactionDefinition.class) instanceof TransactionAttribute method
-                && SpringInternals.commitsAfterException(method)) {
-            checkException(status, method.getName());
+        } else if (status.isNewTransaction() && jta.isActive() && !jta.getRollbackOnly()) {
+            checkException(status, SpringInternals.findFailedMethod());
         }
     }
 
-    /** Seata, for one, rolls back after any exception. */
+    /** Seata, for one, rolls back after any exception. {@code method} is null if none has failed. */
     private void checkException(DefaultTransactionStatus status, String method) {
-        if (jta.hasEffects() || BootClasses.HAS_HIBERNATE && !status.isReadOnly() && ChangedSessions.hasChanges()) {
+        if (method != null && (jta.hasEffects()
+                || BootClasses.HAS_HIBERNATE && !status.isReadOnly() && ChangedSessions.hasChanges())) {
             jta.reportListedDoubt(DoubtfulWork.CHECKED_EXCEPTIONS, method + " has thrown a checked exception, after which Spring "
                     + "commits its work so far. Add rollbackFor or noRollbackFor to its @Transactional");
         }

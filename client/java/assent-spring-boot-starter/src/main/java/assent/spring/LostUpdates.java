@@ -74,11 +74,6 @@ final class LostUpdates {
         return effect;
     }
 
-    /** If so, its connections must be watched too, or the comparison would read a snapshot instead of locking the row. */
-    boolean watchesThread() {
-        return earlierEntities.get() != null;
-    }
-
     /** Hibernate permits this while other threads flush. */
     private synchronized void addListeners() {
         for (EntityManagerFactory unit : newUnits) {

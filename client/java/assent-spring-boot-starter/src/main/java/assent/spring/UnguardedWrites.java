@@ -1,5 +1,6 @@
 package assent.spring;
 
+import assent.client.internal.GuardEntry;
 import assent.client.internal.GuardScope;
 import assent.client.internal.HandlerWatch;
 import assent.client.internal.OwnSql;
@@ -33,6 +34,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     /** The handlers that have written and then called the guard. Only the latter shows that the write is doubtful. */
     private final Set<String> earlyWriters = ConcurrentHashMap.newKeySet();
     private final LostUpdates lostUpdates = HAS_ENTITIES ? new LostUpdates(doubts) : null;
+    private final GuardedWork guardedWork =
+            new GuardedWork(doubts, reason -> new SeparateWrite(DoubtfulWork.LISTENER_WRITES, reason, Refusal.IF_LISTED, null));
 
     UnguardedWrites(AssentProperties properties, Consumer<SQLException> failTransaction) {
         properties.configure(doubts);
@@ -54,6 +57,11 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         return HAS_ENTITIES ? lostUpdates.watchEffect() : HandlerWatch.NONE;
     }
 
+    @Override
+    public void noteEntry(GuardEntry entry) {
+        guardedWork.noteEntry(entry);
+    }
+
     void noteBean(Object bean) {
         if (HAS_ENTITIES) {
             lostUpdates.noteBean(bean);
@@ -61,28 +69,31 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     }
 
     boolean watchesThread() {
-        return HandlerWatch.CURRENT.get() != HandlerWatch.NONE || GuardScope.isSuspended()
-                || HAS_ENTITIES && lostUpdates.watchesThread();
+        return HandlerWatch.CURRENT.get() != HandlerWatch.NONE || GuardScope.isSuspended() || guardedWork.watchesThread();
     }
 
     /** The rule for a statement of this thread, or null. */
     WriteRule findRule() {
         if (OwnSql.find() == OwnSql.GUARD) {
+            guardedWork.noteGuardStatement();
             return null;
         } else if (GuardScope.isSuspended()) {
-            return new SeparateWrite("an effect of the guard writes outside its transaction, as with REQUIRES_NEW. That write "
-                    + "stays after a failure, and a retry repeats it. Write it in the same transaction", Refusal.BY_ALL, null);
+            return new SeparateWrite(DoubtfulWork.SEPARATE_WRITES, "an effect of the guard writes outside its transaction, as "
+                    + "with REQUIRES_NEW. That write stays after a failure, and a retry repeats it. Write it in the same "
+                    + "transaction", Refusal.BY_ALL, null);
         }
-        return HandlerWatch.CURRENT.get() instanceof Handler handler ? handler.findRule() : null;
+        return HandlerWatch.CURRENT.get() instanceof Handler handler ? handler.findRule() : guardedWork.findRule();
     }
 
     private final class SeparateWrite implements WriteRule {
+        private final DoubtfulWork kind;
         private final String reason;
         private final Refusal refusal;
-        /** Null within an effect. */
+        /** Null within an effect or a listener. */
         private final Handler handler;
 
-        SeparateWrite(String reason, Refusal refusal, Handler handler) {
+        SeparateWrite(DoubtfulWork kind, String reason, Refusal refusal, Handler handler) {
+            this.kind = kind;
             this.reason = reason;
             this.refusal = refusal;
             this.handler = handler;
@@ -95,19 +106,19 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
         @Override
         public boolean refusesWrites() {
-            return doubts.refuses(DoubtfulWork.SEPARATE_WRITES, refusal);
+            return doubts.refuses(kind, refusal);
         }
 
         @Override
         public SQLException refuseWrite(SQLException cause) {
-            SQLException error = new SQLException(DoubtfulWork.SEPARATE_WRITES.explain(reason), "25000", cause);
+            SQLException error = new SQLException(kind.explain(reason), "25000", cause);
             failTransaction.accept(error);
             return error;
         }
 
         @Override
         public void noteWrite() {
-            doubts.report(DoubtfulWork.SEPARATE_WRITES, refusal, reason);
+            doubts.report(kind, refusal, reason);
         }
     }
 
@@ -143,7 +154,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             hasRun = true;
             isAsking = false;
             if (openGuards == 0 && (hasLeftGuard || earlyWriters.contains(name))) {
-                return new SeparateWrite(explainOutsideWrite(), refusal, this);
+                return new SeparateWrite(DoubtfulWork.SEPARATE_WRITES, explainOutsideWrite(), refusal, this);
             }
             return hasWritten && openGuards == 0 ? null : this;
         }
@@ -254,7 +265,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
         private void checkChanges() {
             if (hasWritten) {
-                increments.report(doubts);
+                increments.report(doubts, DoubtfulWork.EMPTY_ACTIONS);
             } else if (hasRun && !isAction()) {
                 doubts.report(DoubtfulWork.EMPTY_ACTIONS, Refusal.IF_LISTED, "the " + op + " at " + name + " has changed no row, "
                         + "unless a function has, but counts as done. Throw to have it repeated");

@@ -15,6 +15,10 @@ public interface HandlerWatch {
             return NONE;
         }
 
+        /** Also in a transaction that the application manages. Throws to refuse the call. */
+        default void noteEntry(GuardEntry entry) {
+        }
+
         /** False if the thread's dirty sessions of Hibernate only have values without {@code equals}. */
         default boolean hasChangedEntities() {
             return true;

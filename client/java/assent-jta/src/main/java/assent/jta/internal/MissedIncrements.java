@@ -38,8 +38,8 @@ public final class MissedIncrements {
     }
 
     /** Call it if other work commits. Throws if that is to be refused. */
-    public void report(DoubtPolicy doubts) {
-        tables.forEach(table -> doubts.report(DoubtfulWork.EMPTY_ACTIONS, DoubtPolicy.Refusal.IF_LISTED, "an update has added to "
-                + "or subtracted from no row of " + table + ", but the other work commits. Check the number of rows, and throw"));
+    public void report(DoubtPolicy doubts, DoubtfulWork kind) {
+        tables.forEach(table -> doubts.report(kind, DoubtPolicy.Refusal.IF_LISTED, "an update has added to or subtracted from "
+                + "no row of " + table + ", but the other work commits. Check the number of rows, and throw"));
     }
 }

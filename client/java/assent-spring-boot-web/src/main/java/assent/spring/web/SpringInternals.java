@@ -6,7 +6,7 @@ import org.springframework.core.SpringVersion;
 import org.springframework.transaction.event.TransactionPhase;
 import org.springframework.transaction.event.TransactionalApplicationListener;
 import org.springframework.transaction.interceptor.RuleBasedTransactionAttribute;
-import org.springframework.transaction.interceptor.TransactionAttribute;
+import org.springframework.transaction.interceptor.TransactionAspectSupport;
 import org.springframework.transaction.support.ResourceHolderSynchronization;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -18,15 +18,25 @@ public final class SpringInternals {
     private static final ClassLoader LOADER = SpringInternals.class.getClassLoader();
     private static final Pattern LIBRARIES =
             Pattern.compile("org\\.(?:springframework|mybatis)\\.|assent\\.(?:client|spring)\\.");
-    /** From here to the transaction interceptor, with one to spare for a manager that delegates. */
-    private static final int COMMIT_FRAMES = 6;
+    /** From a synchronization to the transaction interceptor, with one to spare for a manager that delegates. */
+    private static final int COMMIT_FRAMES = 8;
+    private static final String EVENTS = "org.springframework.transaction.event.";
+
+    /** Only a subclass may ask for the innermost transactional method. */
+    private abstract static class Aspect extends TransactionAspectSupport {
+        static String findMethodWithoutCommitRule() {
+            TransactionInfo info = currentTransactionInfo();
+            return info == null || String.valueOf(info.getTransactionAttribute())
+                    .contains("," + RuleBasedTransactionAttribute.PREFIX_COMMIT_RULE) ? null : info.getJoinpointIdentification();
+        }
+    }
 
     /** The fields of Spring's synchronizations that say what they belong to and would do. {@code jms} is null without JMS. */
     public record Hooks(Field listener, Field jms, Field resourceKey) {
         /** Throws if this version of Spring lacks one. */
         public static Hooks resolve() {
             return new Hooks(
-                    findField("org.springframework.transaction.event.TransactionalApplicationListenerSynchronization", "listener",
+                    findField(EVENTS + "TransactionalApplicationListenerSynchronization", "listener",
                             TransactionalApplicationListener.class),
                     !ClassUtils.isPresent("org.springframework.jms.connection.ConnectionFactoryUtils", LOADER) ? null
                             : findField("org.springframework.jms.connection.ConnectionFactoryUtils$JmsResourceSynchronization",
@@ -78,11 +88,17 @@ public final class SpringInternals {
     private SpringInternals() {
     }
 
-    /** Within a commit: whether the method has thrown an exception, and has no rule that asks for a commit after one. */
-    public static boolean commitsAfterException(TransactionAttribute method) {
-        return StackWalker.getInstance().walk(frames -> frames.limit(COMMIT_FRAMES)
-                .anyMatch(frame -> frame.getMethodName().equals("completeTransactionAfterThrowing")))
-                && !method.toString().contains("," + RuleBasedTransactionAttribute.PREFIX_COMMIT_RULE);
+    /** Within a commit: its method, if that has thrown an exception and has no rule that asks for a commit. Otherwise null. */
+    public static String findFailedMethod() {
+        String method = Aspect.findMethodWithoutCommitRule();
+        return method != null && StackWalker.getInstance().walk(frames -> frames.limit(COMMIT_FRAMES)
+                .anyMatch(frame -> frame.getMethodName().equals("completeTransactionAfterThrowing"))) ? method : null;
+    }
+
+    /** Whether the thread's transaction has an event listener or a synchronization of the application. */
+    public static boolean hasCallbacks() {
+        return TransactionSynchronizationManager.getSynchronizations().stream().map(each -> each.getClass().getName())
+                .anyMatch(name -> name.startsWith(EVENTS) || !LIBRARIES.matcher(name).lookingAt());
     }
 
     public static Field findField(String className, String name, Class<?> type) {

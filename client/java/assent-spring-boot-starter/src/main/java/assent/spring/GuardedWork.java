@@ -1,0 +1,190 @@
+package assent.spring;
+
+import assent.client.internal.GuardBegin;
+import assent.client.internal.GuardEntry;
+import assent.client.internal.HandlerWatch;
+import assent.client.internal.OwnSql;
+import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy;
+import assent.jta.internal.DoubtPolicy.Refusal;
+import assent.jta.internal.MissedIncrements;
+import assent.jta.internal.WriteRule;
+import assent.spring.web.SpringInternals;
+import java.util.HashSet;
+import java.util.Set;
+import java.util.function.Function;
+import java.util.stream.Stream;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/**
+ * Checks that a transaction which commits guard rows also contains their work, whoever has begun it. A listener has no filter
+ * that marks its beginning and end, so a write counts as its own if one of its methods is on the stack.
+ */
+final class GuardedWork {
+    /** After a message. Each costs a walk of the stack, and the thread may have turned to other work. */
+    private static final int CHECKED_STATEMENTS = 100;
+    private static final boolean HAS_ENTITIES = BootClasses.HAS_HIBERNATE && BootClasses.HAS_JPA;
+
+    private final DoubtPolicy doubts;
+    /** Returns the rule for a write that a listener makes outside the guard, given the reason. */
+    private final Function<String, WriteRule> createRule;
+    private final ThreadLocal<ThreadState> threads = ThreadLocal.withInitial(ThreadState::new);
+
+    private static final class ThreadState {
+        private final Set<String> listeners = new HashSet<>();
+        private int checksLeft;
+        /** Whether the guard's latest statements have run on a connection that is watched. */
+        private boolean hasSeenGuard;
+        private Work open;
+    }
+
+    /** The work of one transaction, which may have entered the guard for a whole batch. */
+    private final class Work implements TransactionSynchronization, WriteRule {
+        private final ThreadState thread = threads.get();
+        private final MissedIncrements increments = new MissedIncrements();
+        private final String method;
+        /** Whether it should change a row, and would be seen to. */
+        private final boolean expectsWrite;
+        private boolean hasWritten;
+        private boolean watchesCallbacks;
+
+        Work(String method, boolean expectsWrite) {
+            this.method = method;
+            this.expectsWrite = expectsWrite;
+        }
+
+        @Override
+        public void noteWrite() {
+            hasWritten = true;
+        }
+
+        @Override
+        public void noteResult(String sql, Object result) {
+            increments.noteResult(sql, result);
+        }
+
+        @Override
+        public void resume() {
+            thread.open = this;
+        }
+
+        @Override
+        public void beforeCommit(boolean readOnly) {
+            if (SpringInternals.findFailedMethod() != null) {
+                doubts.report(DoubtfulWork.CHECKED_EXCEPTIONS, Refusal.IF_LISTED, "the transaction of " + method + " commits "
+                        + "its guard row after a checked exception, so a repetition skips the work that is missing. Add "
+                        + "rollbackFor or noRollbackFor to its @Transactional");
+            }
+            if (refusesEmptyEffects()) { // JPA writes only within the commit. A warning can wait for that
+                hasWritten = hasWritten || hasChangedEntities();
+                checkChanges();
+            }
+            watchesCallbacks = HAS_ENTITIES && SpringInternals.hasCallbacks();
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void afterCompletion(int status) {
+                    close();
+                    if (status == STATUS_COMMITTED) {
+                        checkCommit();
+                    }
+                }
+            });
+        }
+
+        @Override
+        public void afterCommit() {
+            watchesCallbacks = watchesCallbacks && !hasChangedEntities();
+        }
+
+        @Override
+        public void afterCompletion(int status) {
+            if (status != STATUS_COMMITTED) {
+                close();
+            }
+        }
+
+        private void close() {
+            if (thread.open == this) {
+                thread.open = null;
+            }
+        }
+
+        /** It follows the application's callbacks, which are part of the first call's work. */
+        private void checkCommit() {
+            if (!refusesEmptyEffects()) {
+                checkChanges();
+            }
+            if (watchesCallbacks && hasChangedEntities()) {
+                doubts.warn(DoubtfulWork.CLOSED_SESSIONS, Refusal.NEVER, "a callback has changed an entity after the commit of "
+                        + method + ", so nothing writes that change. Make it in the effect, or with REQUIRES_NEW");
+            }
+        }
+
+        private void checkChanges() {
+            if (hasWritten) {
+                increments.report(doubts, DoubtfulWork.EMPTY_EFFECTS);
+            } else if (expectsWrite) {
+                doubts.report(DoubtfulWork.EMPTY_EFFECTS, Refusal.IF_LISTED, "the guarded work of " + method + " has changed no "
+                        + "row, unless a function has, but counts as done. A repetition skips it, even if later work has failed. "
+                        + "Write in the guard's transaction, and throw to decline");
+            }
+        }
+    }
+
+    GuardedWork(DoubtPolicy doubts, Function<String, WriteRule> createRule) {
+        this.doubts = doubts;
+        this.createRule = createRule;
+    }
+
+    private boolean refusesEmptyEffects() {
+        return doubts.refuses(DoubtfulWork.EMPTY_EFFECTS, Refusal.IF_LISTED);
+    }
+
+    private static boolean hasChangedEntities() {
+        return HAS_ENTITIES && ChangedSessions.hasChanges();
+    }
+
+    void noteEntry(GuardEntry entry) {
+        if (entry.mistake() != null) {
+            doubts.report(DoubtfulWork.SHARED_GUARDS, Refusal.IF_LISTED, entry.mistake());
+        }
+        ThreadState thread = threads.get();
+        boolean hasEnd = TransactionSynchronizationManager.isSynchronizationActive();
+        boolean isWatched = thread.hasSeenGuard && HandlerWatch.CURRENT.get() == HandlerWatch.NONE;
+        thread.hasSeenGuard = false;
+        if (GuardEntry.isDelivery(entry.call())) {
+            thread.listeners.addAll(entry.methods());
+            thread.checksLeft = hasEnd || !entry.runs() ? CHECKED_STATEMENTS : 0;
+        }
+        if (entry.runs() && hasEnd && !TransactionSynchronizationManager.getSynchronizations().contains(thread.open)) {
+            thread.open = new Work(entry.methods().get(0), isWatched && entry.call().op().matches("action|try"));
+            TransactionSynchronizationManager.registerSynchronization(thread.open);
+        }
+    }
+
+    /** {@link LostUpdates} needs that too, or its comparison would read a snapshot instead of locking the row. */
+    boolean watchesThread() {
+        ThreadState thread = threads.get();
+        return GuardBegin.isRunning() || OwnSql.find() == OwnSql.GUARD || thread.open != null || thread.checksLeft > 0;
+    }
+
+    void noteGuardStatement() {
+        threads.get().hasSeenGuard = true;
+    }
+
+    /** The rule for a statement that no handler surrounds, or null. */
+    WriteRule findRule() {
+        ThreadState thread = threads.get();
+        if (thread.open != null || thread.checksLeft == 0) {
+            return thread.open;
+        }
+        thread.checksLeft--;
+        // JPA writes at the commit, when a transactional method has left the stack.
+        return StackWalker.getInstance().walk(frames -> Stream.concat(
+                        Stream.ofNullable(TransactionSynchronizationManager.getCurrentTransactionName()),
+                        frames.map(GuardEntry::nameMethod)).filter(thread.listeners::contains).findFirst())
+                .map(method -> createRule.apply(method + " writes before or after the guard, or although it has skipped the "
+                        + "message. A redelivery repeats that write. Make it only as part of the guarded work")).orElse(null);
+    }
+}

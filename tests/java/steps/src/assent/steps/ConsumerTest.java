@@ -1,0 +1,246 @@
+package assent.steps;
+
+import static assent.steps.Service.MARIADB;
+import static assent.steps.Service.POSTGRESQL;
+import static assent.steps.Service.openAccount;
+import static assent.steps.Service.readBalance;
+import static assent.steps.StepsTest.collectWarnings;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import assent.client.Guard;
+import assent.steps.Shop.Code;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.PersistenceContext;
+import java.io.IOException;
+import java.sql.SQLException;
+import java.util.List;
+import java.util.UUID;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.springframework.boot.WebApplicationType;
+import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.context.ApplicationEventPublisher;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.transaction.annotation.Propagation;
+import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.event.TransactionalEventListener;
+
+/** A consumer whose guard row and work would not commit together is reported, and a correct one is not. */
+class ConsumerTest {
+    private static final String CREDIT = "update account set balance = balance + 1 where id = ?";
+    private static final String REFUSED = "assent.refused=checked-exceptions,empty-effects,listener-writes,shared-guards";
+
+    record Late(int account) {
+    }
+
+    record Separate(int account) {
+    }
+
+    @EnableAutoConfiguration
+    static class Consumer {
+        private final JdbcTemplate jdbc;
+        private final ApplicationEventPublisher events;
+        private final Guard guard;
+        @PersistenceContext
+        private EntityManager entities;
+
+        Consumer(JdbcTemplate jdbc, ApplicationEventPublisher events) throws SQLException {
+            this.jdbc = jdbc;
+            this.events = events;
+            this.guard = Guard.unsigned(jdbc.getDataSource());
+            guard.createTable();
+        }
+
+        public void credit(int account) {
+            jdbc.update(CREDIT, account);
+        }
+
+        public void creditEntity(int account) {
+            entities.find(Shop.Account.class, account).balance++;
+        }
+
+        public void publish(Object event) {
+            events.publishEvent(event);
+        }
+
+        public boolean consume(String id, Code effect, Code afterwards) throws Exception {
+            boolean isFirst = guard.consume("credits", id, (connection, call) -> Shop.run(effect));
+            afterwards.run();
+            return isFirst;
+        }
+
+        public boolean consumeElsewhere(String id, Code effect) throws SQLException {
+            return guard.consume("credits", id, (connection, call) -> Shop.run(effect));
+        }
+
+        @Transactional
+        public void consumeInOwn(List<String> ids, Code ifAllNew, Code always) throws Exception {
+            boolean areNew = true;
+            for (String id : ids) {
+                areNew &= Guard.consume(DataSourceUtils.getConnection(jdbc.getDataSource()), "credits", id);
+            }
+            (areNew ? ifAllNew : always).run();
+        }
+
+        @Transactional(noRollbackFor = IOException.class)
+        public void decline(String id, int account) throws Exception {
+            Guard.consume(DataSourceUtils.getConnection(jdbc.getDataSource()), "credits", id);
+            credit(account);
+            throw new IOException("declined");
+        }
+
+        @TransactionalEventListener
+        public void creditLate(Late event) {
+            creditEntity(event.account);
+        }
+
+        @TransactionalEventListener
+        @Transactional(propagation = Propagation.REQUIRES_NEW)
+        public void creditSeparately(Separate event) {
+            creditEntity(event.account);
+        }
+    }
+
+    /** One running application. Each listener gets a new thread, which has seen no message. */
+    private record Trial(Consumer consumer, String database, boolean refuses) {
+        private static final Code NOTHING = () -> { };
+
+        /** Returns the exception, or null. */
+        static Throwable deliver(Code listener) throws InterruptedException {
+            FutureTask<Void> task = new FutureTask<>(() -> {
+                listener.run();
+                return null;
+            });
+            new Thread(task).start();
+            try {
+                task.get();
+                return null;
+            } catch (ExecutionException e) {
+                return e.getCause();
+            }
+        }
+
+        void expectSilence(int account, int balance, Code listener) {
+            assertEquals(List.of(), collectWarnings("assent.spring", "This may be", () -> assertEquals(null, deliver(listener))));
+            assertEquals(balance, readBalance(database, account));
+        }
+
+        void expectReport(String text, Code listener) {
+            Throwable[] error = new Throwable[1];
+            List<String> warnings = collectWarnings("assent.spring", "This may be", () -> error[0] = deliver(listener));
+            String causes = "";
+            for (Throwable each = error[0]; each != null; each = each.getCause()) {
+                causes += each.getMessage();
+            }
+            assertEquals(refuses, causes.contains(text), causes + warnings);
+            assertEquals(!refuses, warnings.toString().contains(text), causes + warnings);
+        }
+
+        void checkCorrectConsumers() {
+            int account = openAccount(database);
+            String id = createId();
+            List<String> batch = List.of(createId(), createId());
+            Code credit = () -> consumer.creditEntity(account);
+            expectSilence(account, 2, () -> {
+                for (int i = 0; i < 2; i++) {
+                    consumer.consume(id, credit, () -> readBalance(database, account));
+                    consumer.consumeInOwn(batch, credit, NOTHING);
+                }
+            });
+            expectSilence(account, 4, () -> consumer.consume(createId(), () -> {
+                consumer.credit(account);
+                consumer.publish(new Separate(account));
+            }, NOTHING));
+            expectSilence(account, 5, () -> assertThrows(IOException.class, () -> consumer.decline(createId(), account)));
+        }
+
+        /** Both deliveries enter the guard from the same method. */
+        void deliverInOwn(String id, Code work, Code always) throws Exception {
+            consumer.consumeInOwn(List.of(id), work, always);
+        }
+
+        void checkCheckedException() {
+            int account = openAccount(database);
+            String id = createId();
+            expectReport("after a checked exception", () -> deliverInOwn(id, () -> {
+                throw new IOException("the rates are unavailable");
+            }, NOTHING));
+            expectSilence(account, refuses ? 1 : 0, () -> deliverInOwn(id, () -> consumer.credit(account), NOTHING));
+        }
+
+        void checkEmptyEffects() {
+            int account = openAccount(database);
+            expectReport("has changed no row", () -> consumer.consume(createId(), NOTHING, NOTHING));
+            expectReport("has changed no row", () -> consumer.consumeElsewhere(createId(), () -> consumer.credit(-1)));
+            expectReport("subtracted from no row", () -> consumer.consume(createId(), () -> {
+                consumer.credit(account);
+                consumer.credit(-1);
+            }, NOTHING));
+            assertEquals(refuses ? 0 : 1, readBalance(database, account));
+        }
+
+        void checkOutsideWrites() {
+            int account = openAccount(database);
+            Code credit = () -> consumer.credit(account);
+            expectReport("consume writes before or after", () -> consumer.consume(createId(), credit, credit));
+            assertEquals(refuses ? 1 : 2, readBalance(database, account));
+            Code creditEntity = () -> consumer.creditEntity(account);
+            String id = createId();
+            expectReport("consumeInOwn writes before or after", () -> {
+                deliverInOwn(id, creditEntity, creditEntity);
+                deliverInOwn(id, creditEntity, creditEntity);
+            });
+            assertEquals(refuses ? 2 : 4, readBalance(database, account));
+        }
+
+        void checkSharedName() {
+            int account = openAccount(database);
+            String id = createId();
+            expectReport("Give each consumer a name of its own", () -> {
+                assertTrue(consumer.consume(id, () -> consumer.credit(account), NOTHING));
+                assertFalse(consumer.consumeElsewhere(id, () -> consumer.credit(account)));
+            });
+        }
+
+        void checkLateChange() {
+            int account = openAccount(database);
+            new Trial(consumer, database, false).expectReport("after the commit", () -> consumer.consume(createId(), () -> {
+                consumer.credit(account);
+                consumer.publish(new Late(account));
+            }, NOTHING));
+            assertEquals(1, readBalance(database, account));
+        }
+    }
+
+    /** As the cluster's. */
+    private static String createId() {
+        return new StringBuilder(UUID.randomUUID().toString()).replace(14, 15, "8").toString();
+    }
+
+    @ParameterizedTest
+    @CsvSource({"postgresql, false, false", "mariadb, false, true", "postgresql, true, true", "mariadb, true, false"})
+    void guardRowsAndWorkCommitTogether(String server, boolean hasJta, boolean refuses) {
+        String database = server.equals("postgresql") ? POSTGRESQL : MARIADB;
+        try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Consumer.class).web(WebApplicationType.NONE)
+                .properties("assent.nodes=" + Service.NODES, "spring.datasource.url=" + database, "assent.strict=all",
+                        refuses ? REFUSED : "", hasJta ? "assent.datasource-resource=consumer" : "").run()) {
+            Trial trial = new Trial(context.getBean(Consumer.class), database, refuses);
+            trial.checkCorrectConsumers();
+            trial.checkCheckedException();
+            trial.checkEmptyEffects();
+            trial.checkOutsideWrites();
+            trial.checkSharedName();
+            if (!hasJta) {
+                trial.checkLateChange();
+            }
+        }
+    }
+}
