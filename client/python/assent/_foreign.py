@@ -329,8 +329,11 @@ def is_insert(sql: object) -> bool:
 
 def has_written(cursor: Any, sql: object) -> bool:
     """Without asking the server, so a write by a function is missed."""
-    is_tagged = (getattr(cursor, "statusmessage", None) or "").startswith(("INSERT", "UPDATE", "DELETE", "MERGE"))
-    return has_changed_rows(cursor) or ((is_tagged or is_insert(sql)) and cursor.rowcount != 0)
+    command = getattr(cursor, "statusmessage", None) or (sql.lstrip()[:6].upper() if isinstance(sql, str) else "")
+    if not command.startswith(("INSERT", "UPDATE", "DELETE", "MERGE")):
+        return has_changed_rows(cursor)
+    is_pending = cursor.description is not None and hasattr(getattr(cursor, "connection", None), "total_changes")
+    return is_pending or bool(cursor.rowcount != 0)  # SQLite counts the rows of RETURNING once they have been fetched
 
 
 def has_changed_rows(cursor: Any) -> bool:
