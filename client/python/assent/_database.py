@@ -592,7 +592,7 @@ class Asyncpg(PostgreSql):
         async def send(name: str, method: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
             was_acquired, section._acquired = section._acquired, 0
             try:
-                await precede(finders[name](*args, **options), name != "prepare")
+                await precede(sql := finders[name](*args, **options), name != "prepare")
             finally:
                 section._acquired = was_acquired
             try:
@@ -602,7 +602,8 @@ class Asyncpg(PostgreSql):
                 raise
             status = result[1] if isinstance(result, tuple) else result  # such as "UPDATE 0", if the caller gets it
             if name != "prepare":
-                self._note_result(0 if status in ("UPDATE 0", b"UPDATE 0", "DELETE 0", b"DELETE 0") else None)
+                is_empty = status in ("UPDATE 0", b"UPDATE 0", "DELETE 0", b"DELETE 0")
+                self._note_result(0 if is_empty or (result == [] and "returning" in sql.lower().split()) else None)
             return result
 
         finders: dict[str, Callable[..., str]] = {

@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterat
 
 from ._blocking import is_blocking, make_blocking, make_blocking_context, shield
 from ._call import ID_BYTES_MAX, Call, Request, make_scoped_key, parse_call, verify_signature
+from ._call_sites import note_entry
 from ._database import ENDED, GUARD_TABLE, check_table_name
 from ._errors import Error, Refused
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
@@ -70,6 +71,10 @@ SECOND_BLOCK = (
 NO_CHANGE = (
     "a guarded action or try has changed no row, but counts as done, and a rollback will compensate it: to decline, "
     "raise assent.Refused; if it needs no write, enter the block in assent.outside()"
+)
+EMPTY_DELIVERY = (
+    "a block of consume() has changed no row, but its message counts as handled, even if later work fails: write in "
+    "the block, and raise an exception to decline; if it needs no write, enter the block in assent.outside()"
 )
 IDLE_CALLBACK = "a guarded {} has used the database and changed no row, but counts as done: to fail, raise"
 NO_WRITE = "a guarded block has caught an error and left no write, but counts as done: raise the error"
@@ -259,7 +264,7 @@ class GuardedBlock:
             self._has_written = earlier_writes is not None and await local.count_writes() > earlier_writes
             local.runs_hooks = verdict == "RUN" or not self._has_written  # they would announce discarded work
             may_have_written = local.may_have_written()
-            if verdict == "RUN" and self.is_delivered and (report := self._find_missed_rows(scope)):
+            if verdict == "RUN" and self.is_delivered and (report := await self._find_missed_rows(scope)):
                 report() if handler is None else handler.doubt_success(report)
             await self._finish(verdict)
             if verdict == "RUN":
@@ -289,16 +294,21 @@ class GuardedBlock:
         overwrites.loaded_earlier = outer.loaded if isinstance(outer, HandlerScope) else {}
         return overwrites if isinstance(overwrites, RepeatableOverwrites) else None
 
-    def _find_missed_rows(self, scope: Block) -> Callable[[], None] | None:
+    async def _find_missed_rows(self, scope: Block) -> Callable[[], None] | None:
         """Return what reports them.  Call it before the guard's own writes."""
         local = self._local
         if has_work(scope) or local.driver_writes:
             return local.report_missed_rows if local.missed_tables else None
-        if not local.has_driver_miss or scope.has_declared_work or local.before_commit:
+        if scope.has_declared_work or local.before_commit:
             return None
         if FIRST_STATES[self._call.op] != TRIED:
-            return functools.partial(warn_once, IDLE_CALLBACK.format(self._call.op))
-        return functools.partial(warn_once, NO_CHANGE) if local.parent else None
+            message, is_empty = IDLE_CALLBACK.format(self._call.op), local.has_driver_miss
+        elif local.has_framework:  # `_judge_no_write()` reports the others
+            message, is_empty = EMPTY_DELIVERY, not local.parent and not local.has_hidden_write
+        else:
+            message = NO_CHANGE if local.parent else EMPTY_DELIVERY
+            is_empty = local.has_driver_miss or await local.has_only_read()
+        return functools.partial(warn_once, message) if is_empty else None
 
     async def _judge_no_write(self, scope: Block, cause: NoWrite, is_hidden: bool, handler: Handler | None) -> None:
         """No statement has reported a write that remains.  With `is_hidden`, a query may have made one."""
@@ -556,6 +566,8 @@ class AsyncGuard(BaseGuard):
             block.is_delivered = True
             uncommitted[source] = uncommitted.pop(None, self._is_strict)  # it replaces an earlier attempt
             async with block.run(note_commit, self._strict, handler) as verdict:
+                if handler is None and (outer is None or not outer.is_deliberate):
+                    note_entry(call, verdict)
                 if verdict == "DUPLICATE":  # an earlier call has committed
                     uncommitted.pop(source, None)
                     # Without a handler, a test may be repeating the call with the same object.
@@ -588,6 +600,7 @@ class AsyncGuard(BaseGuard):
         async with block.run(None, self._strict, None) as verdict:
             if verdict in REFUSALS:
                 raise Error("CORRUPT", f"the guard row of the message {call.xid} is not that of a delivery")
+            note_entry(call, verdict)
             yield verdict == "RUN"
 
 

@@ -14,6 +14,7 @@ from typing import Any
 
 from ._blocking import resolve, shield
 from ._call import Call
+from ._call_sites import check_consumer_write
 from ._database import ENDED, Database, is_connection, list_classes, wrap_connection
 from ._errors import Error
 from ._handler import current_handler
@@ -54,6 +55,8 @@ def check_other_connection(driver: object, kind: str, name: object, sql: object,
         scope.tables.check_outside(f"{'postgresql' if kind == 'postgresql' else 'mysql'}:{name}")
     if has_written and is_other and (of_call := get_handler_scope()) and not is_incidental():
         of_call.record_write(f"the database {name!r}")
+    elif has_written and is_other:
+        check_consumer_write(name)
 
 
 def follow_statement(connection: object, driver: object, label: Callable[[], str], sql: object, is_write: bool) -> None:
@@ -107,6 +110,8 @@ class Local:
         self.has_called_routine = self.has_written = False  # the second includes the first
         self.driver_writes = 0  # without a framework: the statements that have changed rows
         self.has_driver_miss = False  # one has changed none
+        self._reads_only = False  # all have been seen, and none can have written
+        self._first_changes: int | None = None  # the driver's own count before them
         self.has_statements = False  # of the application, through a framework
         self.has_hidden_write = False  # a query may have written, through a routine or a WITH clause
         self.transactions = 0  # of the handler of a joined request, in which each is only a savepoint
@@ -249,6 +254,7 @@ class Local:
             self.note_row_count(sql, False)
 
         def count(sql: str) -> None:
+            self._reads_only = self._reads_only and sql.lstrip()[:6].lower() == "select" and not calls_routine(sql)
             if (found := WRITE.match(sql.lstrip()[:200].lower())) and not found[1].startswith("assent_"):
                 self.driver_writes += 1
                 self.note_row_count(sql, True)
@@ -265,9 +271,18 @@ class Local:
         if self.has_framework:
             return
         if self.markers is None:
-            self.database.intercept_statements(precede)
+            self._reads_only = self.database.intercept_statements(precede)
+            self._first_changes = self.database.count_changes()
         else:
             self.markers.observe = functools.partial(observe, self.markers.observe)
+
+    async def has_only_read(self) -> bool:
+        """Whether the statements since `count_driver_writes()` are known to have changed nothing."""
+        if self._first_changes is not None:
+            return self.database.count_changes() == self._first_changes
+        with contextlib.suppress(Exception):  # the transaction has failed, which its end reports
+            return self._reads_only and (not self.database.needs_marker_now() or await self.database.has_no_changes())
+        return False
 
     def may_have_written(self) -> bool:
         """In a way that is not among the effects.  Call it before the guard's own writes."""

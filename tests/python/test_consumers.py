@@ -1,0 +1,133 @@
+"""A consumer whose guard row and work would not commit together is reported, and a correct one is not."""
+import contextlib
+import secrets
+
+import pytest
+import stacks
+from stacks import enter, expect_report
+from test_guard import make_request
+
+import assent
+
+STACKS = pytest.mark.parametrize("stack", [stack for stack in stacks.list_stacks() if stack.server != "mysql"], ids=str)
+
+
+@pytest.fixture
+def run_consumer(request, stack):
+    """Calls a coroutine function with a layer, a guard and an account, and returns the balance."""
+    server, account = request.getfixturevalue(stack.server), secrets.token_hex(8)
+    guard = (assent.AsyncGuard if stacks.is_async(stack.driver) else assent.Guard)(key=None, strict="all")
+    server.run(f"insert into account values ('{account}', 0)")
+
+    def run(test):
+        stack.run(server, lambda layer: test(layer, guard, account))
+        return server.run(f"select balance from account where id = '{account}'")[0][0]
+
+    return run
+
+
+def consume(guard, layer, message_id):
+    return enter(guard.consume(layer.handle, {"id": message_id}, consumer="credits"))
+
+
+@STACKS
+def test_a_block_without_a_write_is_reported(run_consumer, caplog):
+    async def test(layer, guard, account):
+        read = f"select balance from account where id = '{account}'"
+        update = "update account set balance = balance + 1 where id = '{}'" + " returning id" * (layer.driver == "asyncpg")
+        for sql, is_declared, report in [
+            (None, False, "logged"), (read, False, "logged"), (update.format("missing"), False, "logged"),
+            (None, True, ""), (update.format(account), False, ""),
+        ]:
+            with expect_report(report, "its message counts as handled", caplog):
+                with assent.outside() if is_declared else contextlib.nullcontext():
+                    async with consume(guard, layer, secrets.token_hex(8)):
+                        if sql:
+                            await layer.execute(sql)
+            assert report or not caplog.text
+
+    assert run_consumer(test) == 1
+
+
+@pytest.mark.parametrize("stack", [stack for stack in STACKS.args[1] if stack.server != "mariadb"], ids=str)
+def test_a_write_that_returns_rows_counts(run_consumer, caplog):
+    async def test(layer, guard, account):
+        async with enter(guard.enter(layer.handle, make_request("action", account))):
+            await layer.execute(f"update account set balance = 1 where id = '{account}' returning id")
+
+    assert run_consumer(test) == 1
+    assert not caplog.text
+
+
+@STACKS
+def test_a_second_handler_under_one_name_is_reported(run_consumer, caplog):
+    async def test(layer, guard, account):
+        def decorate(work):
+            async def handle():
+                async with consume(guard, layer, account) as is_first:
+                    if is_first:
+                        await work()
+            return handle
+
+        @decorate
+        async def credit():
+            await layer.add(account, 1)
+
+        @decorate
+        async def reward():
+            await layer.add(account, 10)
+
+        for handle, report in (credit, ""), (credit, ""), (reward, "logged"):
+            with expect_report(report, "give each consumer a name of its own", caplog):
+                await handle()
+            assert report or not caplog.text
+
+    assert run_consumer(test) == 1
+
+
+@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Driver, "psycopg", "postgresql")], ids=str)
+def test_a_second_block_of_one_try_is_reported_without_a_framework(run_consumer, caplog):
+    async def test(layer, guard, account):
+        for _ in range(2):
+            with expect_report("", "same call", caplog), guard.enter(layer.handle, make_request("try", account)):
+                await layer.add(account, 1)
+        with expect_report("logged", "same call", caplog), guard.enter(layer.handle, make_request("try", account)):
+            await layer.add(account, 10)
+
+    assert run_consumer(test) == 1
+
+
+@pytest.mark.parametrize("stack", [stack for stack in STACKS.args[1] if stack.layer is not stacks.Driver], ids=str)
+def test_a_write_beside_the_block_is_reported(run_consumer, caplog):
+    async def write(layer, account):
+        await layer.add(account, 10)
+        if not isinstance(layer, stacks.Django):
+            await layer.end("commit")
+
+    async def handle(layer, guard, account, place):
+        async with consume(guard, layer, place + account):
+            await layer.add(account, 1)
+        with assent.outside() if place == "declared" else contextlib.nullcontext():
+            if place != "caller":
+                await write(layer, account)
+
+    async def test(layer, guard, account):
+        for place, report in ("caller", ""), ("declared", ""), ("handler", "logged"):
+            with expect_report(report, "the consumer handle writes to the database", caplog):
+                await handle(layer, guard, account, place)
+                await write(layer, account)
+
+    assert run_consumer(test) == 53
+
+
+@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Django, stacks.DJANGO_POSTGRESQL, "postgresql")], ids=str)
+def test_a_hook_of_the_first_delivery_may_write(run_consumer, caplog):
+    async def test(layer, guard, account):
+        for _ in range(2):
+            with guard.consume("bank", {"id": account}, consumer="credits") as is_first:
+                if is_first:
+                    await layer.add(account, 1)
+                    layer.on_commit(lambda: stacks.DjangoAccount.objects.using("bank").filter(id=account).update(balance=7))
+
+    with expect_report("", "the consumer", caplog):
+        assert run_consumer(test) == 7
