@@ -36,7 +36,7 @@ import org.springframework.transaction.event.TransactionalEventListener;
 /** A consumer whose guard row and work would not commit together is reported, and a correct one is not. */
 class ConsumerTest {
     private static final String CREDIT = "update account set balance = balance + 1 where id = ?";
-    private static final String REFUSED = "assent.refused=checked-exceptions,empty-effects,listener-writes,shared-guards";
+    private static final String REFUSED = "assent.refused=checked-exceptions,empty-effects,listener-writes,shared-guards,locks";
 
     record Late(int account) {
     }
@@ -201,6 +201,15 @@ class ConsumerTest {
             assertEquals(refuses ? 2 : 4, readBalance(database, account));
         }
 
+        void checkLostUpdate() {
+            int account = openAccount(database);
+            expectReport("has changed since the entity was loaded", () -> deliverInOwn(createId(), () -> {
+                consumer.creditEntity(account);
+                Service.connect(database).update("update account set balance = 5 where id = ?", account);
+            }, NOTHING));
+            assertEquals(refuses ? 5 : 1, readBalance(database, account));
+        }
+
         void checkSharedName() {
             int account = openAccount(database);
             String id = createId();
@@ -238,6 +247,9 @@ class ConsumerTest {
             trial.checkEmptyEffects();
             trial.checkOutsideWrites();
             trial.checkSharedName();
+            if (database.equals(POSTGRESQL)) { // MariaDB's snapshot isolation refuses it by itself
+                trial.checkLostUpdate();
+            }
             if (!hasJta) {
                 trial.checkLateChange();
             }

@@ -16,8 +16,6 @@ import java.util.regex.Pattern;
 final class CallSites {
     private static final System.Logger LOG = System.getLogger("assent.client");
     private static final int CALLS_MAX = 4096;
-    /** The method with the guard may be a helper, so its caller counts too. */
-    private static final int METHODS = 2;
     private static final Pattern PROXIES = Pattern.compile("assent\\.client\\.|java\\.|jdk\\.|kotlin\\.|.*\\$\\$"
             + "|org\\.springframework\\.(?:aop|cglib|jdbc|transaction)\\.");
     private static final Pattern DISPATCHERS = Pattern.compile("assent\\.(?:jta|spring)\\.|jakarta\\.|com\\.rabbitmq\\."
@@ -37,10 +35,11 @@ final class CallSites {
     /** Call it after the guard rows have been written. Returns {@code verdict}. */
     static Verdict noteEntry(Call call, Verdict verdict) {
         List<StackFrame> frames = StackWalker.getInstance().walk(all -> all
-                .filter(frame -> !PROXIES.matcher(frame.getClassName()).lookingAt())
-                .takeWhile(frame -> !DISPATCHERS.matcher(frame.getClassName()).lookingAt()).limit(METHODS).toList());
-        if (!frames.isEmpty()) { // a declared step has its own checks
-            List<String> methods = frames.stream().map(GuardEntry::nameMethod).toList();
+                .filter(frame -> !PROXIES.matcher(frame.getClassName()).lookingAt()).limit(2).toList());
+        if (!frames.isEmpty() && !frames.get(0).getClassName().startsWith("assent.spring.steps.")) { // it has its own checks
+            // The method with the guard may be a helper, so its caller counts too.
+            int depth = DISPATCHERS.matcher(frames.get(frames.size() - 1).getClassName()).lookingAt() ? 1 : 2;
+            List<String> methods = frames.stream().limit(depth).map(GuardEntry::nameMethod).toList();
             String site = methods.get(0) + ":" + frames.get(0).getLineNumber()
                     + (methods.size() > 1 ? " for " + methods.get(1) : "");
             GuardEntry entry = new GuardEntry(call, verdict == Verdict.RUN, methods, compareSite(call, verdict, site));

@@ -8,7 +8,6 @@ import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.Stream;
@@ -43,12 +42,10 @@ final class SpringTransaction {
     static <T> T run(DataSource given, LocalTransaction.Work<T> work) throws SQLException {
         HandlerWatch handler = HandlerWatch.CURRENT.get();
         handler.enterGuard();
-        List<HandlerWatch> watches = new ArrayList<>(List.of(handler));
         try {
-            findStarters().forEach(starter -> watches.add(starter.watchEffect()));
-            return runWatched(given, work, watches);
+            return runWatched(given, work, handler);
         } finally {
-            watches.forEach(HandlerWatch::leaveGuard);
+            handler.leaveGuard();
         }
     }
 
@@ -62,8 +59,7 @@ final class SpringTransaction {
         return GuardContext.FACTORIES.stream().flatMap(beans -> beans.getBeanProvider(HandlerWatch.Factory.class).stream());
     }
 
-    private static <T> T runWatched(DataSource given, LocalTransaction.Work<T> work, List<HandlerWatch> watches)
-            throws SQLException {
+    private static <T> T runWatched(DataSource given, LocalTransaction.Work<T> work, HandlerWatch handler) throws SQLException {
         DataSource source = given instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : given;
         PlatformTransactionManager manager = findManager(source);
         boolean enclosed = TransactionSynchronizationManager.isActualTransactionActive();
@@ -104,9 +100,7 @@ final class SpringTransaction {
         if (result instanceof Guard.Verdict verdict && verdict != Guard.Verdict.RUN) {
             TransactionSynchronizationManager.getResourceMap().values().forEach(SpringTransaction::discardChanges);
         }
-        for (HandlerWatch watch : watches) {
-            watch.prepareCommit(status::flush);
-        }
+        handler.prepareCommit(status::flush);
         commit(manager, status);
         return result;
     }

@@ -29,6 +29,7 @@ final class GuardedWork {
     private final DoubtPolicy doubts;
     /** Returns the rule for a write that a listener makes outside the guard, given the reason. */
     private final Function<String, WriteRule> createRule;
+    private final LostUpdates lostUpdates;
     private final ThreadLocal<ThreadState> threads = ThreadLocal.withInitial(ThreadState::new);
 
     private static final class ThreadState {
@@ -43,6 +44,7 @@ final class GuardedWork {
     private final class Work implements TransactionSynchronization, WriteRule {
         private final ThreadState thread = threads.get();
         private final MissedIncrements increments = new MissedIncrements();
+        private final Set<Object> unlockedLoads = HAS_ENTITIES ? lostUpdates.beginEffect() : null;
         private final String method;
         /** Whether it should change a row, and would be seen to. */
         private final boolean expectsWrite;
@@ -75,6 +77,9 @@ final class GuardedWork {
                 doubts.report(DoubtfulWork.CHECKED_EXCEPTIONS, Refusal.IF_LISTED, "the transaction of " + method + " commits "
                         + "its guard row after a checked exception, so a repetition skips the work that is missing. Add "
                         + "rollbackFor or noRollbackFor to its @Transactional");
+            }
+            if (HAS_ENTITIES) {
+                lostUpdates.checkUnits();
             }
             if (refusesEmptyEffects()) { // JPA writes only within the commit. A warning can wait for that
                 hasWritten = hasWritten || hasChangedEntities();
@@ -135,6 +140,18 @@ final class GuardedWork {
     GuardedWork(DoubtPolicy doubts, Function<String, WriteRule> createRule) {
         this.doubts = doubts;
         this.createRule = createRule;
+        this.lostUpdates = HAS_ENTITIES ? new LostUpdates(doubts, this::findUnlockedLoads) : null;
+    }
+
+    void noteBean(Object bean) {
+        if (HAS_ENTITIES) {
+            lostUpdates.noteBean(bean);
+        }
+    }
+
+    private Set<Object> findUnlockedLoads() {
+        Work open = threads.get().open;
+        return open == null ? null : open.unlockedLoads;
     }
 
     private boolean refusesEmptyEffects() {

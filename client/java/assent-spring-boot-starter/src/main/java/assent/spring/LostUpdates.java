@@ -1,6 +1,5 @@
 package assent.spring;
 
-import assent.client.internal.HandlerWatch;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.DoubtPolicy.Refusal;
@@ -11,9 +10,8 @@ import java.util.Collections;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Set;
+import java.util.function.Supplier;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
-import org.springframework.transaction.support.TransactionSynchronization;
-import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
  * Reports an effect of the guard that loses a change of an entity: that of another transaction, or its own in a persistence unit
@@ -21,38 +19,14 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  */
 final class LostUpdates {
     private final DoubtPolicy doubts;
-    /** Set within the guard: the entities that precede it or their lock, until their first update. */
-    private final ThreadLocal<Set<Object>> earlierEntities = new ThreadLocal<>();
+    /** The entities that precede the thread's effect or their lock, until their first update. Null outside an effect. */
+    private final Supplier<Set<Object>> unlockedLoads;
     private final List<EntityManagerFactory> newUnits = new ArrayList<>();
     private final Set<Object> watchedUnits = createIdentitySet();
     private volatile boolean hasNewUnits;
 
-    private final class Effect implements HandlerWatch, TransactionSynchronization {
-        private final Set<Object> outer = earlierEntities.get();
-
-        @Override
-        public void prepareCommit(Runnable flush) {
-            if (TransactionSynchronizationManager.isSynchronizationActive()) {
-                TransactionSynchronizationManager.registerSynchronization(this);
-            }
-        }
-
-        @Override
-        public void beforeCommit(boolean readOnly) {
-            if (ChangedSessions.hasUnjoinedChanges()) {
-                doubts.report(DoubtfulWork.CLOSED_SESSIONS, Refusal.IF_LISTED, "an effect of the guard has changed an entity of "
-                        + "another persistence unit than that of its transaction, which does not write it. Give each unit its "
-                        + "own DataSource bean, and pass that of the entity to the guard");
-            }
-        }
-
-        @Override
-        public void leaveGuard() {
-            earlierEntities.set(outer);
-        }
-    }
-
-    LostUpdates(DoubtPolicy doubts) {
+    LostUpdates(DoubtPolicy doubts, Supplier<Set<Object>> unlockedLoads) {
+        this.unlockedLoads = unlockedLoads;
         this.doubts = doubts;
     }
 
@@ -63,22 +37,30 @@ final class LostUpdates {
         }
     }
 
-    HandlerWatch watchEffect() {
+    /** Call it before an effect. Returns the entities that precede it. */
+    Set<Object> beginEffect() {
         if (hasNewUnits) {
             addListeners();
         }
-        Effect effect = new Effect();
         Set<Object> entities = createIdentitySet();
         entities.addAll(ChangedSessions.listEntities());
-        earlierEntities.set(entities);
-        return effect;
+        return entities;
+    }
+
+    /** Call it before the commit. */
+    void checkUnits() {
+        if (ChangedSessions.hasUnjoinedChanges()) {
+            doubts.report(DoubtfulWork.CLOSED_SESSIONS, Refusal.IF_LISTED, "an effect of the guard has changed an entity of "
+                    + "another persistence unit than that of its transaction, which does not write it. Give each unit its own "
+                    + "DataSource bean, and pass that of the entity to the guard");
+        }
     }
 
     /** Hibernate permits this while other threads flush. */
     private synchronized void addListeners() {
         for (EntityManagerFactory unit : newUnits) {
             if (watchedUnits.add(unit instanceof EntityManagerFactoryInfo info ? info.getNativeEntityManagerFactory() : unit)) {
-                StaleEntities.installForGuard(unit, earlierEntities::get, this::report);
+                StaleEntities.installForGuard(unit, unlockedLoads, this::report);
             }
         }
         newUnits.clear();

@@ -33,7 +33,6 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     private final Map<String, AtomicLong> checkedQueries = new ConcurrentHashMap<>();
     /** The handlers that have written and then called the guard. Only the latter shows that the write is doubtful. */
     private final Set<String> earlyWriters = ConcurrentHashMap.newKeySet();
-    private final LostUpdates lostUpdates = HAS_ENTITIES ? new LostUpdates(doubts) : null;
     private final GuardedWork guardedWork =
             new GuardedWork(doubts, reason -> new SeparateWrite(DoubtfulWork.LISTENER_WRITES, reason, Refusal.IF_LISTED, null));
 
@@ -53,19 +52,12 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     }
 
     @Override
-    public HandlerWatch watchEffect() {
-        return HAS_ENTITIES ? lostUpdates.watchEffect() : HandlerWatch.NONE;
-    }
-
-    @Override
     public void noteEntry(GuardEntry entry) {
         guardedWork.noteEntry(entry);
     }
 
     void noteBean(Object bean) {
-        if (HAS_ENTITIES) {
-            lostUpdates.noteBean(bean);
-        }
+        guardedWork.noteBean(bean);
     }
 
     boolean watchesThread() {

@@ -10,12 +10,7 @@ public interface HandlerWatch {
         /** {@code route} is null if it is unknown, and {@code op} is the call's {@code Assent-Op}. */
         HandlerWatch createWatch(String route, String op);
 
-        /** Watches one transaction of the guard, also outside a handler. It has been entered, and must be left. */
-        default HandlerWatch watchEffect() {
-            return NONE;
-        }
-
-        /** Also in a transaction that the application manages. Throws to refuse the call. */
+        /** Also outside a handler, and in a transaction that the application manages. Throws to refuse the call. */
         default void noteEntry(GuardEntry entry) {
         }
 
