@@ -10,6 +10,7 @@ from test_guard import make_request
 import assent
 
 STACKS = pytest.mark.parametrize("stack", [stack for stack in stacks.list_stacks() if stack.server != "mysql"], ids=str)
+DJANGO = pytest.mark.parametrize("stack", [stacks.Stack(stacks.Django, stacks.DJANGO_POSTGRESQL, "postgresql")], ids=str)
 
 
 @pytest.fixture
@@ -120,7 +121,25 @@ def test_a_write_beside_the_block_is_reported(run_consumer, caplog):
     assert run_consumer(test) == 53
 
 
-@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Django, stacks.DJANGO_POSTGRESQL, "postgresql")], ids=str)
+@DJANGO
+def test_an_object_that_precedes_the_block_is_checked(run_consumer, postgresql, caplog):
+    async def test(layer, guard, account):
+        for change, report in ("", ""), ("own", ""), ("rival", "logged"), ("", ""):
+            row = stacks.DjangoAccount.objects.using("bank").get(id=account)
+            if change == "own":
+                row.balance += 10
+                row.save()
+            elif change == "rival":
+                postgresql.run(f"update account set balance = 100 where id = '{account}'")
+            with expect_report(report, "overwrites a row of account", caplog):
+                with guard.consume("bank", {"id": secrets.token_hex(8)}, consumer="credits"):
+                    row.balance += 1
+                    row.save()
+
+    assert run_consumer(test) == 14
+
+
+@DJANGO
 def test_a_hook_of_the_first_delivery_may_write(run_consumer, caplog):
     async def test(layer, guard, account):
         for _ in range(2):

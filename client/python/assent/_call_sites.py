@@ -1,6 +1,7 @@
 """Remembers where the application enters the guard when no web framework marks the beginning and end of a call."""
 
 import collections
+import contextvars
 import inspect
 import sys
 import threading
@@ -9,6 +10,7 @@ from collections.abc import Iterator
 from types import CodeType, FrameType, FunctionType
 
 from ._call import Call, make_scoped_key
+from ._overwrites import RowKey
 from ._scope import Block, current, is_incidental, warn_once
 
 CALLS_MAX = 4096
@@ -25,6 +27,10 @@ OUTSIDE_WRITE = (
 sites: collections.OrderedDict[tuple[str, str, str], set[str]] = collections.OrderedDict()
 sites_lock = threading.Lock()
 consumers: set[CodeType] = set()  # the functions that have entered `consume()`
+# What Django has loaded since this thread's last `consume()` or write; see `Overwrites.loaded_earlier`.
+early_loads: contextvars.ContextVar[dict[tuple[object, RowKey], dict[str, object]] | None] = contextvars.ContextVar(
+    "assent_early_loads", default=None
+)
 
 
 def walk_frames() -> Iterator[FrameType]:
@@ -69,6 +75,8 @@ def note_entry(call: Call, verdict: str) -> None:
 
 def check_consumer_write(database: object) -> None:
     """A connection that is part of no block has written."""
+    if loads := early_loads.get():
+        loads.clear()
     if not consumers or isinstance(scope := current.get(), Block) or (scope is not None and scope.is_deliberate):
         return
     for frame in walk_frames():

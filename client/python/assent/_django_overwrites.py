@@ -9,6 +9,7 @@ from django.db import connections
 from django.db.models import Model
 from django.db.models.signals import pre_save
 
+from ._call_sites import early_loads
 from ._local import find_overwrites
 from ._overwrites import ROWS_MAX, RowKey, is_comparable
 from ._scope import HandlerScope, current
@@ -34,6 +35,11 @@ def from_db(model: Any, db: str | None, field_names: Sequence[str], values: Sequ
         elif isinstance(scope, HandlerScope) and len(scope.loaded) < ROWS_MAX:
             key, loaded = copy_values(model, field_names, values)
             scope.loaded[db, key] = loaded
+    if (loads := early_loads.get()) is not None and scope is None:
+        if len(loads) >= ROWS_MAX:
+            loads.clear()
+        key, loaded = copy_values(model, field_names, values)
+        loads[db, key] = loaded
     return load_instance(model, db, field_names, values, **options)
 
 

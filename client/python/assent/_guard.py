@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterat
 
 from ._blocking import is_blocking, make_blocking, make_blocking_context, shield
 from ._call import ID_BYTES_MAX, Call, Request, make_scoped_key, parse_call, verify_signature
-from ._call_sites import note_entry
+from ._call_sites import early_loads, note_entry
 from ._database import ENDED, GUARD_TABLE, check_table_name
 from ._errors import Error, Refused
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
@@ -291,7 +291,7 @@ class GuardedBlock:
         else:
             overwrites = Overwrites(await list_views(local) if local.database.KINDS else (), LOST_IN_BLOCK)
         local.watch_overwrites(overwrites)
-        overwrites.loaded_earlier = outer.loaded if isinstance(outer, HandlerScope) else {}
+        overwrites.loaded_earlier = outer.loaded if isinstance(outer, HandlerScope) else early_loads.get() or {}
         return overwrites if isinstance(overwrites, RepeatableOverwrites) else None
 
     async def _find_missed_rows(self, scope: Block) -> Callable[[], None] | None:
@@ -601,6 +601,7 @@ class AsyncGuard(BaseGuard):
             if verdict in REFUSALS:
                 raise Error("CORRUPT", f"the guard row of the message {call.xid} is not that of a delivery")
             note_entry(call, verdict)
+            early_loads.set({})
             yield verdict == "RUN"
 
 
