@@ -121,6 +121,38 @@ def node_url(request, assent_node):
     return assent_node.url if request.param == "rows" else request.getfixturevalue("old_node").url
 
 
+@contextlib.asynccontextmanager
+async def run_in_other_transaction(layer, sql):
+    if isinstance(layer, Django):
+        connections.settings["other"] = connections.settings["bank"]
+        try:
+            with transaction.atomic("other"), connections["other"].cursor() as cursor:
+                cursor.execute(sql)
+                yield
+        finally:
+            connections["other"].close()
+            del connections["other"], connections.settings["other"]
+    else:
+        await (other := Session(layer.driver, layer.server)).open()
+        await other.execute(sql)
+        yield
+        await other.close()
+
+
+def test_a_message_that_commits_before_the_writes_around_it_is_reported(run, caplog):
+    async def test(sender):
+        for has_written, is_declared in (True, False), (False, False), (True, True):
+            sql = f"insert into account values ('{secrets.token_hex(8)}', 0)" if has_written else "select 1"
+            with stacks.expect_report("logged" * (has_written > is_declared), "even if that rolls back", caplog):
+                async with run_in_other_transaction(sender.layer, sql):
+                    with assent.outside() if is_declared else contextlib.nullcontext():
+                        async with sender.begin():
+                            await sender.send("early")
+        assert await sender.list_outcomes() == ["COMMITTED"] * 3
+
+    run(test)
+
+
 def test_only_what_commits_is_delivered(run, receiver, node_url):
     async def test(sender):
         with pytest.raises(KeyError):

@@ -33,7 +33,7 @@ from ._held_blocks import check_unlock
 from ._local import check_other_connection, enlisted, follow_statement
 from ._local_settings import LocalSettings
 from ._savepoints import Effect, Span, find_scope, record_effect
-from ._scope import current, find_watching_scope, report_enclosing, warn_once
+from ._scope import Enclosing, current, find_watching_scope, warn_once
 
 WATCH = "_assent_watch"
 ROLLBACK_CHECKS = "_assent_rollback_checks"
@@ -293,7 +293,7 @@ def get_rollback_checks(wrapper: Any) -> dict[object, Callable[[], None]]:
     return checks
 
 
-def check_enclosing(is_strict: bool) -> None:
+def list_enclosing() -> Iterator[Enclosing]:
     for wrapper in connections.all(initialized_only=True) if settings.configured and is_blocking.get() else ():
         if wrapper.connection is None or all(atomic._from_testcase for atomic in wrapper.atomic_blocks):
             continue
@@ -301,8 +301,8 @@ def check_enclosing(is_strict: bool) -> None:
         is_exact = wrapper.vendor == "postgresql" and not wrapper.atomic_blocks[0]._from_testcase
         is_written = vars(wrapper).get(HAS_WRITTEN)
         if is_written or ((is_exact or is_written is None) and create_server(wrapper).count().writes):
-            refuses = is_strict and (bool(is_written) or is_exact)
-            report_enclosing(f"an atomic() of {wrapper.alias!r}", "leave atomic() or ATOMIC_REQUESTS", refuses)
+            is_certain = bool(is_written) or is_exact
+            yield Enclosing(f"an atomic() of {wrapper.alias!r}", "leave atomic() or ATOMIC_REQUESTS", is_certain)
 
 
 def watch_enclosing_atomics(warning: str = "") -> None:

@@ -25,7 +25,7 @@ from ._local import enlisted
 from ._outbox_message import Message, create_message
 from ._outbox_prepared import Prepared, Preparer, requeue_all, submit_all
 from ._outbox_table import Denied, Sender, Table, read_table, stamp_rows
-from ._scope import log, warn_once
+from ._scope import check_sent_messages, log, warn_once
 from ._transport import quote
 
 if TYPE_CHECKING:
@@ -58,6 +58,7 @@ class Pending:
         self.keys: set[str | None] = set()  # of its rows
         self.unstamped: dict[str, list[str]] = {}  # xids by table
         self.prepared: list[Prepared] = []
+        self.hooks = ""  # once its commit has begun: the module that knows the framework's other transactions
         self._requeued = 0
 
     def has_last_step(self) -> bool:
@@ -75,6 +76,9 @@ class Pending:
         for outbox, table in self.tables.items():
             outbox._notify_leader(table)
         await submit_all(self.prepared)
+        if self.hooks and (self.tables or self.prepared):
+            with contextlib.suppress(Exception):  # another connection is broken
+                check_sent_messages(self.hooks)
 
 
 class FrameworkSender(Sender, Protocol):

@@ -7,9 +7,12 @@ of its connection object are therefore replaced.
 from collections.abc import Callable
 from typing import Any
 
+from django.db import connections
+
 from ._blocking import run
 from ._django import open_django
 from ._outbox import Pending
+from ._scope import install_hooks
 
 HOOKS = "_assent_outbox"
 
@@ -40,6 +43,7 @@ class Hooks:
         except BaseException:
             self._abandon()
             raise
+        self.pending.hooks = "._django_hooks"
         self._end("commit")
 
     def _abandon(self) -> None:
@@ -85,6 +89,8 @@ class DjangoSender:
         """`save()` also writes unchanged values."""
 
     def get_pending(self) -> Pending:
+        if any(other.in_atomic_block and other is not self._wrapper for other in connections.all(initialized_only=True)):
+            install_hooks("._django_hooks")
         hooks: Hooks | None = vars(self._wrapper).get(HOOKS)
         if hooks is not None and hooks.is_lost():
             hooks.remove()

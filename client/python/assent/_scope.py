@@ -24,7 +24,7 @@ import threading
 import traceback
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from ._blocking import is_blocking
 from ._errors import Error
@@ -595,22 +595,40 @@ def watch_submission() -> None:
             install_hooks("._django_hooks").watch_enclosing_atomics(message)
 
 
-def report_enclosing(name: str, remedy: str, refuses: bool) -> None:
-    """A transaction() is about to begin.  What the local transaction `name` has written commits later, or never."""
-    message = (
-        f"a transaction() begins inside {name}, whose writes do not share its outcome: {remedy} and join that "
-        "database, or begin the block in assent.outside()"
-    )
-    if refuses:
-        raise Error("CONFLICT", message)
-    warn_once(message)
+class Enclosing(NamedTuple):
+    """A local transaction of the caller, whose writes commit later or never."""
+
+    name: str
+    remedy: str
+    is_certain: bool
+
+
+def list_enclosing(modules: Sequence[ModuleType]) -> list[Enclosing]:
+    if isinstance(scope := current.get(), Block) or (scope is not None and scope.is_deliberate):
+        return []
+    return [found for module in modules for found in module.list_enclosing()]
 
 
 def check_enclosing_transactions(is_strict: bool) -> None:
-    if isinstance(scope := current.get(), Block) or (scope is not None and scope.is_deliberate):
-        return
-    for module in install_framework_hooks():
-        module.check_enclosing(is_strict)
+    """A transaction() is about to begin."""
+    for name, remedy, is_certain in list_enclosing(install_framework_hooks()):
+        message = (
+            f"a transaction() begins inside {name}, whose writes do not share its outcome: {remedy} and join that "
+            "database, or begin the block in assent.outside()"
+        )
+        if is_strict and is_certain:
+            raise Error("CONFLICT", message)
+        warn_once(message)
+
+
+def check_sent_messages(hooks: str) -> None:
+    """A transaction with messages has committed.  `hooks` names the module of its framework."""
+    module = sys.modules.get(__package__ + hooks)
+    for found in list_enclosing([module] if module else []):
+        warn_once(
+            f"a message has committed inside {found.name}, and is delivered even if that rolls back: pass send() the "
+            "session or alias of those writes, or commit the message in assent.outside()"
+        )
 
 
 def check_abandoned(find_handle: Callable[[], object]) -> None:

@@ -6,7 +6,7 @@ import functools
 import gc
 import sys
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from sqlalchemy import Connection, Engine, NestedTransaction, RootTransaction, event
@@ -18,7 +18,7 @@ from ._foreign import has_written, is_insert
 from ._handler import identify_caller
 from ._local import check_other_connection, enlisted, find_markers, follow_statement
 from ._savepoints import Effect, Span, find_scope, record_effect
-from ._scope import Block, Scope, current, report_enclosing, warn_once
+from ._scope import Block, Enclosing, Scope, current, warn_once
 from ._sqlalchemy_hooks import (
     create_server,
     describe_engine,
@@ -62,15 +62,15 @@ def record_writer(writer: object) -> None:
         writers.set((*writers.get()[-WRITERS_MAX:], entry))
 
 
-def check_enclosing(is_strict: bool) -> None:
+def list_enclosing() -> Iterator[Enclosing]:
     for writer, caller in writers.get():
         if caller == hash(identify_caller()) and is_uncommitted(writer()):
-            report_enclosing("a transaction of SQLAlchemy", "commit it first, or write in the block", is_strict)
+            yield Enclosing("a transaction of SQLAlchemy", "commit it first, or write in the block", True)
     while unseen:
         with contextlib.suppress(KeyError, RuntimeError):  # another thread is at work
             if is_uncommitted(unseen.pop()):
                 remedy = "if it has written, commit it first or write in the block,"
-                report_enclosing("a transaction of SQLAlchemy that is older than the library's hooks", remedy, False)
+                yield Enclosing("a transaction of SQLAlchemy that is older than the library's hooks", remedy, False)
 
 
 def has_pending_changes(session: Session) -> bool:
