@@ -79,9 +79,32 @@ def test_a_second_handler_under_one_name_is_reported(run_consumer, caplog):
             await layer.add(account, 10)
 
         for handle, report in (credit, ""), (credit, ""), (reward, "logged"):
-            with expect_report(report, "give each consumer a name of its own", caplog):
+            with expect_report(report, "give each a name of its own", caplog):
                 await handle()
             assert report or not caplog.text
+
+    assert run_consumer(test) == 1
+
+
+@DJANGO
+def test_a_second_piece_of_work_at_one_site_is_reported(run_consumer, caplog):
+    async def test(layer, guard, account):
+        class Handler:
+            async def book(self, message_id, line):
+                async with consume(guard, layer, message_id) as is_first:
+                    if is_first:
+                        await layer.add(account, line["amount"])
+
+        class Other(Handler):
+            pass
+
+        redelivered = account.encode().decode()
+        for kind, message_id, amount, warning in [
+            (Handler, account, 1, ""), (Handler, account, 1, ""), (Handler, redelivered, 2, ""),
+            (Handler, account, 2, "another value of `line`"), (Other, redelivered, 1, "a name of its own"),
+        ]:
+            with expect_report("logged" * bool(warning), warning or "guard", caplog):
+                await kind().book(message_id, {"amount": amount})
 
     assert run_consumer(test) == 1
 
@@ -105,20 +128,26 @@ def test_a_write_beside_the_block_is_reported(run_consumer, caplog):
         if not isinstance(layer, stacks.Django):
             await layer.end("commit")
 
-    async def handle(layer, guard, account, place):
+    async def serve(layer, guard, account, place):
         async with consume(guard, layer, place + account):
             await layer.add(account, 1)
-        with assent.outside() if place == "declared" else contextlib.nullcontext():
-            if place != "caller":
-                await write(layer, account)
+        if place == "serve":
+            await write(layer, account)
 
     async def test(layer, guard, account):
-        for place, report in ("caller", ""), ("declared", ""), ("handler", "logged"):
-            with expect_report(report, "the consumer handle writes to the database", caplog):
-                await handle(layer, guard, account, place)
-                await write(layer, account)
+        for place, report in ("declared", ""), ("failure", ""), ("serve", "logged"), ("test", "logged"):
+            with expect_report(report, f"the consumer {place} writes to the database", caplog):
+                await serve(layer, guard, account, place)
+                if place == "failure":
+                    with contextlib.suppress(KeyError):
+                        async with consume(guard, layer, secrets.token_hex(8)):
+                            raise KeyError
+                    await write(layer, account)
+                with contextlib.nullcontext() if place == "test" else assent.outside():
+                    await write(layer, account)
+            assert report or not caplog.text
 
-    assert run_consumer(test) == 53
+    assert run_consumer(test) == 64
 
 
 @DJANGO

@@ -1,36 +1,79 @@
 """Remembers where the application enters the guard when no web framework marks the beginning and end of a call."""
 
 import collections
+import contextlib
 import contextvars
+import decimal
 import inspect
+import itertools
+import reprlib
 import sys
+import sysconfig
 import threading
 import traceback
-from collections.abc import Iterator
-from types import CodeType, FrameType, FunctionType
+from collections.abc import Iterator, Sequence
+from types import CodeType, FrameType, FunctionType, MethodType, NoneType
+from typing import Any, NamedTuple
 
 from ._call import Call, make_scoped_key
 from ._overwrites import RowKey
 from ._scope import Block, current, is_incidental, warn_once
 
 CALLS_MAX = 4096
+SITES_MAX = 8
+VARIABLES_MAX = 16
+STANDARD_LIBRARY = sysconfig.get_path("stdlib")
 GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 OTHER_SITE = "the guard skips the block at {}, because {} has handled the same {}"
-SAME_NAME = "message under the same name: give each consumer a name of its own"
+SAME_NAME = "message under the same name: if they do different work, give each a name of its own"
 SAME_CALL = "call: do all its work in one block, or enter a block that only reads in assent.outside()"
+SAME_DELIVERY = (
+    "one delivery enters the guard at {} again with another value of `{}`, and that block is skipped as a repetition: "
+    "do all work of a message in one block, or give each part a consumer name of its own"
+)
 OUTSIDE_WRITE = (
     "the consumer {} writes to the database {!r} before or after its guarded block, so a redelivery repeats that "
     "write: write in the block, or declare a deliberate write with assent.outside()"
 )
 
-# Where the blocks of recent calls have run.  A call has several sites if it has work in several databases.
-sites: collections.OrderedDict[tuple[str, str, str], set[str]] = collections.OrderedDict()
-sites_lock = threading.Lock()
-consumers: set[CodeType] = set()  # the functions that have entered `consume()`
+
+class Entry(NamedTuple):
+    """Of a call whose block has run."""
+
+    sites: tuple[str, ...]  # several if it has work in several databases
+    header: object
+    values: dict[str, str]  # of the function's variables
+
+
+class Summary(reprlib.Repr):
+    """It has a limited length, and runs no code of the application."""
+
+    def repr1(self, x: object, level: int) -> str:
+        if type(x) in (dict, tuple, list, str, int):
+            return super().repr1(x, level)
+        if code := find_code(x):
+            return f"{code.co_name}:{code.co_firstlineno}"
+        if hasattr(type(x), "__dataclass_fields__"):
+            return self.repr1(getattr(x, "__dict__", None), level)
+        return repr(x) if type(x) in (float, decimal.Decimal) else type(x).__name__
+
+
+summary = Summary()
+entries: collections.OrderedDict[tuple[str, str, str], Entry] = collections.OrderedDict()  # of recent calls
+entries_lock = threading.Lock()
+consumers: set[CodeType] = set()  # the functions that have entered `consume()`, or have called one that has
+# The last `consume()` has not returned: a write is that of its hooks, or records its failure.
+is_unfinished = contextvars.ContextVar("assent_is_unfinished", default=False)
 # What Django has loaded since this thread's last `consume()` or write; see `Overwrites.loaded_earlier`.
 early_loads: contextvars.ContextVar[dict[tuple[object, RowKey], dict[str, object]] | None] = contextvars.ContextVar(
     "assent_early_loads", default=None
 )
+
+
+def find_code(value: Any) -> CodeType | None:
+    """isinstance() would evaluate a lazy object of Django."""
+    function = value.__func__ if type(value) is MethodType else value
+    return function.__code__ if type(function) is FunctionType else None
 
 
 def walk_frames() -> Iterator[FrameType]:
@@ -46,42 +89,58 @@ def is_callers_frame(frame: FrameType) -> bool:
     return package not in ("assent", "contextlib") and not frame.f_code.co_flags & GENERATOR
 
 
-def describe_site(frame: FrameType, caller: FrameType | None) -> str:
-    """The function may be a helper or a decorator, so its caller and the functions that it wraps count too."""
-    code = frame.f_code
-    enclosed = (frame.f_locals.get(name) for name in code.co_freevars)
-    others = [one.__code__ for one in enclosed if isinstance(one, FunctionType)] + ([caller.f_code] if caller else [])
-    names = ", ".join(f"{one.co_name}:{one.co_firstlineno}" for one in others)
-    return f"{code.co_filename}:{frame.f_lineno}" + (f" (with {names})" if names else "")
+def is_application(frame: FrameType) -> bool:
+    """The code of a library or a module would also surround work that belongs to no message."""
+    file = frame.f_code.co_filename
+    return not file.startswith(STANDARD_LIBRARY) and "-packages" not in file and frame.f_code.co_name != "<module>"
 
 
-def note_entry(call: Call, verdict: str) -> None:
-    """Call it before the block.  A true repetition enters the guard at the same site as the first call."""
-    frames, is_delivery = filter(is_callers_frame, walk_frames()), call.branch.startswith("consumer:")
-    if (frame := next(frames, None)) is None:
+def describe_site(frames: Sequence[FrameType]) -> str:
+    """The function may be a helper, so its caller, its object and the functions that it was given count too."""
+    code, variables = frames[0].f_code, frames[0].f_locals
+    given = (variables.get(name) for name in (*code.co_varnames[: code.co_argcount], *code.co_freevars))
+    others = filter(None, map(find_code, given))
+    names = [f"{one.co_name}:{one.co_firstlineno}" for one in (*others, *(frame.f_code for frame in frames[1:2]))]
+    names += [type(variables["self"]).__name__] if "self" in variables else []
+    return f"{code.co_filename}:{frames[0].f_lineno}" + (f" (with {', '.join(names)})" if names else "")
+
+
+def note_entry(call: Call, verdict: str, header: object = None) -> None:
+    """Call it before the block.  `header` is the very object that holds a message's id.
+
+    A true repetition enters the guard at the same site as the first call.  If it has the same header, it is either a
+    test, whose variables are the same too, or a second piece of work for one delivery.
+    """
+    callers = filter(is_callers_frame, walk_frames())
+    if not (frames := list(itertools.islice(callers, 2))):
         return
-    if is_delivery:
-        consumers.add(frame.f_code)
-    key, site = (make_scoped_key(call), call.branch, call.op), describe_site(frame, next(frames, None))
-    with sites_lock:
+    key, site, values = (make_scoped_key(call), call.branch, call.op), describe_site(frames), {}
+    if header is not None:
+        around = itertools.takewhile(is_application, itertools.chain(frames[1:], callers))
+        consumers.update(frame.f_code for frame in (frames[0], *around))
+        variables = itertools.islice(frames[0].f_locals.items(), VARIABLES_MAX)
+        with contextlib.suppress(Exception):  # another thread is changing a value, or it is too large to print
+            values = {name: summary.repr(one) for name, one in variables if type(one) not in (bool, list, NoneType)}
+    with entries_lock:
+        earlier = entries.get(key)
         if verdict == "RUN":
-            sites.setdefault(key, set()).add(site)
-        if len(sites) > CALLS_MAX:
-            sites.popitem(last=False)
-        first = sorted(sites.get(key, ()))
-    if verdict == "DUPLICATE" and first and site not in first:
-        warn_once(OTHER_SITE.format(site, " and ".join(first), SAME_NAME if is_delivery else SAME_CALL))
+            entries[key] = Entry((*(earlier.sites if earlier else ()), site)[-SITES_MAX:], header, values)
+        if len(entries) > CALLS_MAX:
+            entries.popitem(last=False)
+    if verdict != "DUPLICATE" or earlier is None:
+        return
+    if site not in earlier.sites:
+        warn_once(OTHER_SITE.format(site, earlier.sites[-1], SAME_CALL if header is None else SAME_NAME))
+    elif header is earlier.header and (names := [n for n in values if earlier.values.get(n, values[n]) != values[n]]):
+        warn_once(SAME_DELIVERY.format(site, names[0]))
 
 
 def check_consumer_write(database: object) -> None:
     """A connection that is part of no block has written."""
     if loads := early_loads.get():
         loads.clear()
-    if not consumers or isinstance(scope := current.get(), Block) or (scope is not None and scope.is_deliberate):
+    if not consumers or is_unfinished.get() or ((scope := current.get()) is not None and scope.is_deliberate):
         return
-    for frame in walk_frames():
-        if frame.f_globals.get("__name__") == "assent._guard":  # a hook, which runs only for the first delivery
-            return
-        if frame.f_code in consumers and not is_incidental():
-            warn_once(OUTSIDE_WRITE.format(frame.f_code.co_name, database))
-            return
+    frame = next((frame for frame in walk_frames() if frame.f_code in consumers), None)
+    if frame is not None and not isinstance(scope, Block) and not is_incidental():
+        warn_once(OUTSIDE_WRITE.format(frame.f_code.co_name, database))

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterat
 
 from ._blocking import is_blocking, make_blocking, make_blocking_context, shield
 from ._call import ID_BYTES_MAX, Call, Request, make_scoped_key, parse_call, verify_signature
-from ._call_sites import early_loads, note_entry
+from ._call_sites import early_loads, is_unfinished, note_entry
 from ._database import ENDED, GUARD_TABLE, check_table_name
 from ._errors import Error, Refused
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
@@ -489,10 +489,13 @@ def parse_key(key: str | bytes) -> bytes:
     return data
 
 
-def parse_delivery(headers: Headers, consumer: str) -> Call:
-    """A broker's message counts as an action whose xid is the header `Assent-Message-Id`, or else `id`."""
+def find_message_id(headers: Headers) -> object:
     named = dict(headers or {})
-    found = named.get("Assent-Message-Id", named.get("id"))
+    return named.get("Assent-Message-Id", named.get("id"))
+
+
+def parse_delivery(found: object, consumer: str) -> Call:
+    """A broker's message counts as an action whose xid is its id."""
     text = found.decode() if isinstance(found, bytes) else found
     if not isinstance(text, str):
         raise ValueError("the message has no header `id`, so a repetition cannot be recognized")
@@ -594,15 +597,17 @@ class AsyncGuard(BaseGuard):
         """
         if is_connector(connection):
             raise TypeError("consume() takes a connection, not a function that opens one")
-        call = parse_delivery(headers, consumer)
+        call = parse_delivery(header := find_message_id(headers), consumer)
         block = GuardedBlock(await open_local(connection), self._table, call)
         block.is_delivered = True
+        is_unfinished.set(True)
         async with block.run(None, self._strict, None) as verdict:
             if verdict in REFUSALS:
                 raise Error("CORRUPT", f"the guard row of the message {call.xid} is not that of a delivery")
-            note_entry(call, verdict)
+            note_entry(call, verdict, header)
             early_loads.set({})
             yield verdict == "RUN"
+        is_unfinished.set(False)
 
 
 class Guard(BaseGuard):

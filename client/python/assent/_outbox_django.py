@@ -7,12 +7,9 @@ of its connection object are therefore replaced.
 from collections.abc import Callable
 from typing import Any
 
-from django.db import connections
-
 from ._blocking import run
 from ._django import open_django
 from ._outbox import Pending
-from ._scope import install_hooks
 
 HOOKS = "_assent_outbox"
 
@@ -89,8 +86,6 @@ class DjangoSender:
         """`save()` also writes unchanged values."""
 
     def get_pending(self) -> Pending:
-        if any(other.in_atomic_block and other is not self._wrapper for other in connections.all(initialized_only=True)):
-            install_hooks("._django_hooks")
         hooks: Hooks | None = vars(self._wrapper).get(HOOKS)
         if hooks is not None and hooks.is_lost():
             hooks.remove()
