@@ -33,6 +33,7 @@ import java.sql.SQLException;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.Consumer;
@@ -42,6 +43,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.support.GenericApplicationContext;
 import org.springframework.core.NestedExceptionUtils;
@@ -56,6 +58,11 @@ import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.TransactionManager;
+import org.springframework.transaction.interceptor.MatchAlwaysTransactionAttributeSource;
+import org.springframework.transaction.interceptor.NoRollbackRuleAttribute;
+import org.springframework.transaction.interceptor.RuleBasedTransactionAttribute;
+import org.springframework.transaction.interceptor.TransactionInterceptor;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -154,6 +161,31 @@ class OutboxTest {
         commit(new JdbcTransactionManager(source), () -> assertFalse(working.send(url, key, 1).startsWith("ob")));
         assertDelivered(1);
         assertEquals(0, World.balance(MARIADB, account));
+    }
+
+    @Test
+    void aMessageThatCommitsAfterACheckedExceptionCanBeRefused() throws Exception {
+        DataSource source = World.plain(POSTGRESQL);
+        Outbox outbox = new Outbox(CLIENT, "bank-a", source);
+        try (GenericApplicationContext context = new GenericApplicationContext()) {
+            context.getEnvironment().getPropertySources()
+                    .addFirst(new MapPropertySource("test", Map.of("assent.refused", "checked-exceptions")));
+            context.refresh();
+            outbox.setApplicationContext(context);
+            for (boolean isDeclared : List.of(false, true)) {
+                ProxyFactory factory = new ProxyFactory((Callable<Void>) () -> {
+                    outbox.send(url, key, isDeclared ? 1 : -1);
+                    throw new IOException("declined");
+                });
+                MatchAlwaysTransactionAttributeSource rules = new MatchAlwaysTransactionAttributeSource();
+                rules.setTransactionAttribute(new RuleBasedTransactionAttribute(TransactionDefinition.PROPAGATION_REQUIRED,
+                        isDeclared ? List.of(new NoRollbackRuleAttribute(IOException.class)) : List.of()));
+                factory.addAdvice(new TransactionInterceptor((TransactionManager) new JdbcTransactionManager(source), rules));
+                assertEquals(isDeclared ? IOException.class : AssentException.class,
+                        assertThrows(Exception.class, ((Callable<?>) factory.getProxy())::call).getClass());
+            }
+            assertDelivered(1);
+        }
     }
 
     /** The cluster sees of a dead sender only that its connection ends and its further calls are missing. */

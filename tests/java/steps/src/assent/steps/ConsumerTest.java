@@ -15,6 +15,7 @@ import assent.steps.Shop.Code;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.PersistenceContext;
 import java.io.IOException;
+import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
 import java.util.UUID;
@@ -27,8 +28,10 @@ import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.ApplicationEventPublisher;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.event.TransactionalEventListener;
@@ -67,6 +70,10 @@ class ConsumerTest {
             entities.find(Shop.Account.class, account).balance++;
         }
 
+        public void run(String sql) {
+            jdbc.update(sql);
+        }
+
         public void publish(Object event) {
             events.publishEvent(event);
         }
@@ -75,6 +82,23 @@ class ConsumerTest {
             boolean isFirst = guard.consume("credits", id, (connection, call) -> Shop.run(effect));
             afterwards.run();
             return isFirst;
+        }
+
+        public void consumeLines(String id, int... accounts) throws SQLException {
+            for (int account : accounts) {
+                guard.consume("credits", id, (connection, call) -> credit(account));
+            }
+        }
+
+        public void consumeWithoutSpring(String id, int account, boolean onOwnConnection) throws SQLException {
+            try (Connection connection = jdbc.getDataSource().getConnection()) {
+                connection.setAutoCommit(false);
+                if (Guard.consume(connection, "credits", id)) {
+                    (onOwnConnection ? new JdbcTemplate(new SingleConnectionDataSource(connection, true)) : jdbc)
+                            .update(CREDIT, account);
+                }
+                connection.commit();
+            }
         }
 
         public boolean consumeElsewhere(String id, Code effect) throws SQLException {
@@ -160,6 +184,19 @@ class ConsumerTest {
                 consumer.publish(new Separate(account));
             }, NOTHING));
             expectSilence(account, 5, () -> assertThrows(IOException.class, () -> consumer.decline(createId(), account)));
+            String again = createId();
+            expectSilence(account, 8, () -> {
+                for (int i = 0; i < 2; i++) {
+                    consumer.consumeWithoutSpring(createId(), account, true);
+                    consumer.consumeLines(again, account);
+                }
+            });
+            expectSilence(account, 9, () -> {
+                assertThrows(ArithmeticException.class, () -> consumer.consume(createId(), () -> {
+                    throw new ArithmeticException();
+                }, NOTHING));
+                consumer.credit(account); // as a record of that failure
+            });
         }
 
         /** Both deliveries enter the guard from the same method. */
@@ -190,15 +227,36 @@ class ConsumerTest {
         void checkOutsideWrites() {
             int account = openAccount(database);
             Code credit = () -> consumer.credit(account);
-            expectReport("consume writes before or after", () -> consumer.consume(createId(), credit, credit));
+            expectReport("consume writes outside", () -> consumer.consume(createId(), credit, credit));
             assertEquals(refuses ? 1 : 2, readBalance(database, account));
             Code creditEntity = () -> consumer.creditEntity(account);
             String id = createId();
-            expectReport("consumeInOwn writes before or after", () -> {
+            expectReport("consumeInOwn writes outside", () -> {
                 deliverInOwn(id, creditEntity, creditEntity);
                 deliverInOwn(id, creditEntity, creditEntity);
             });
             assertEquals(refuses ? 2 : 4, readBalance(database, account));
+        }
+
+        void checkOtherConnections(boolean hasJta) {
+            int account = openAccount(database);
+            expectReport("another connection", () -> deliverInOwn(createId(), () -> {
+                consumer.credit(account);
+                consumer.creditSeparately(new Separate(openAccount(database)));
+            }, NOTHING));
+            if (!hasJta) {
+                expectReport("consumeWithoutSpring writes outside",
+                        () -> consumer.consumeWithoutSpring(createId(), account, false));
+            }
+            assertEquals(refuses ? 0 : hasJta ? 1 : 2, readBalance(database, account));
+        }
+
+        void checkCaughtError() {
+            int account = openAccount(database);
+            new Trial(consumer, database, false).expectReport("has failed", () -> consumer.consume(createId(), () -> {
+                assertThrows(DataAccessException.class, () -> consumer.run("update account set balance = balance - missing"));
+                consumer.credit(account);
+            }, NOTHING));
         }
 
         void checkLostUpdate() {
@@ -213,10 +271,11 @@ class ConsumerTest {
         void checkSharedName() {
             int account = openAccount(database);
             String id = createId();
-            expectReport("Give each consumer a name of its own", () -> {
+            expectReport("give each a name of its own", () -> {
                 assertTrue(consumer.consume(id, () -> consumer.credit(account), NOTHING));
                 assertFalse(consumer.consumeElsewhere(id, () -> consumer.credit(account)));
             });
+            expectReport("one delivery enters", () -> consumer.consumeLines(createId(), account, openAccount(database)));
         }
 
         void checkLateChange() {
@@ -249,7 +308,10 @@ class ConsumerTest {
             trial.checkSharedName();
             if (database.equals(POSTGRESQL)) { // MariaDB's snapshot isolation refuses it by itself
                 trial.checkLostUpdate();
+            } else {
+                trial.checkCaughtError();
             }
+            trial.checkOtherConnections(hasJta);
             if (!hasJta) {
                 trial.checkLateChange();
             }

@@ -6,6 +6,7 @@ import static assent.steps.Service.openAccount;
 import static assent.steps.Service.readBalance;
 import static assent.steps.StepsTest.collectWarnings;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRED;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
@@ -181,6 +182,14 @@ class ParticipantTest {
             return "status " + status;
         }
 
+        @PostMapping("/action/dropsException/{id}")
+        void dropException(HttpServletRequest request) {
+            assertThrows(SQLException.class, () -> Guard.unsigned(jdbc.getDataSource())
+                    .handle("POST", "/", request::getHeader, null, (connection, call) -> {
+                        throw new SQLException("no connection");
+                    }));
+        }
+
         @PostMapping("/action/dropsStatus/{id}")
         void dropStatus(HttpServletRequest request) throws Exception {
             Guard.unsigned(jdbc.getDataSource()).handle("POST", "/", request::getHeader, null, (connection, call) -> {
@@ -306,10 +315,13 @@ class ParticipantTest {
             check(port, new Situation("stale/0", "action", null, -1, -1), false, false);
             check(port, new Situation("stale/5", "action", "Account.balance", "refused".equals(list) ? 0 : 4, 10),
                     "refused".equals(list), list == null);
-            List<String> warnings = collectWarnings("assent.spring", "This may be", () -> assertEquals(
-                    "refused".equals(list) ? 409 : 200, send(port, "x" + port, "action", "dropsStatus", 0).statusCode()));
-            assertEquals(list == null ? List.of(true) : List.of(),
-                    warnings.stream().map(each -> each.contains("has returned 409")).toList());
+            for (int status : List.of(409, 500)) {
+                List<String> warnings = collectWarnings("assent.spring", "This may be", () -> assertEquals(
+                        "refused".equals(list) ? status : 200,
+                        send(port, "x" + port, "action", status == 409 ? "dropsStatus" : "dropsException", 0).statusCode()));
+                assertEquals(list == null ? List.of(true) : List.of(),
+                        warnings.stream().map(each -> each.contains(status == 409 ? "has returned 409" : "has thrown")).toList());
+            }
         }
     }
 

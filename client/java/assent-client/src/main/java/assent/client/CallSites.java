@@ -4,62 +4,110 @@ import assent.client.Guard.Verdict;
 import assent.client.internal.GuardEntry;
 import java.lang.StackWalker.StackFrame;
 import java.lang.System.Logger.Level;
+import java.lang.reflect.Field;
+import java.lang.reflect.Modifier;
+import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.regex.Pattern;
 
-/** Remembers where the application has entered the guard for recent calls. A true repetition enters it at the same place. */
+/** Remembers how the application has entered the guard for recent calls. A true repetition enters it in the same way. */
 final class CallSites {
     private static final System.Logger LOG = System.getLogger("assent.client");
     private static final int CALLS_MAX = 4096;
+    private static final int METHODS_MAX = 8;
     private static final Pattern PROXIES = Pattern.compile("assent\\.client\\.|java\\.|jdk\\.|kotlin\\.|.*\\$\\$"
             + "|org\\.springframework\\.(?:aop|cglib|jdbc|transaction)\\.");
     private static final Pattern DISPATCHERS = Pattern.compile("assent\\.(?:jta|spring)\\.|jakarta\\.|com\\.rabbitmq\\."
-            + "|io\\.grpc\\.|org\\.(?:apache|glassfish|quartz|springframework)\\.");
+            + "|io\\.grpc\\.|org\\.(?:apache|glassfish|junit|quartz|springframework)\\.");
     private static final Set<String> WARNED = ConcurrentHashMap.newKeySet();
-    /** A call has several sites if it has work in several databases. */
-    private static final Map<List<String>, Set<String>> SITES = new LinkedHashMap<>() {
+    private static final Map<List<String>, First> FIRSTS = new LinkedHashMap<>() {
         @Override
-        protected boolean removeEldestEntry(Map.Entry<List<String>, Set<String>> eldest) {
+        protected boolean removeEldestEntry(Map.Entry<List<String>, First> eldest) {
             return size() > CALLS_MAX;
         }
     };
 
+    /** A call has several sites if it has work in several databases. {@code id} is the very object that was passed. */
+    private record First(Set<String> sites, String id, int valuesHash) {
+    }
+
     private CallSites() {
     }
 
-    /** Call it after the guard rows have been written. Returns {@code verdict}. */
-    static Verdict noteEntry(Call call, Verdict verdict) {
-        List<StackFrame> frames = StackWalker.getInstance().walk(all -> all
-                .filter(frame -> !PROXIES.matcher(frame.getClassName()).lookingAt()).limit(2).toList());
-        if (!frames.isEmpty() && !frames.get(0).getClassName().startsWith("assent.spring.steps.")) { // it has its own checks
-            // The method with the guard may be a helper, so its caller counts too.
-            int depth = DISPATCHERS.matcher(frames.get(frames.size() - 1).getClassName()).lookingAt() ? 1 : 2;
-            List<String> methods = frames.stream().limit(depth).map(GuardEntry::nameMethod).toList();
-            String site = methods.get(0) + ":" + frames.get(0).getLineNumber()
-                    + (methods.size() > 1 ? " for " + methods.get(1) : "");
-            GuardEntry entry = new GuardEntry(call, verdict == Verdict.RUN, methods, compareSite(call, verdict, site));
-            if (!LocalTransaction.passToStarter(entry) && entry.mistake() != null && WARNED.add(entry.mistake())) {
-                LOG.log(Level.WARNING, "This may be a mistake: {0}", entry.mistake());
-            }
+    /** Call it after the guard rows have been written. {@code effect} may be null. Returns {@code verdict}. */
+    static Verdict noteEntry(Call call, Verdict verdict, Object effect) {
+        boolean isDelivery = GuardEntry.isDelivery(call);
+        List<StackFrame> frames = listCallers(isDelivery ? METHODS_MAX : 2);
+        if (frames.isEmpty() || frames.get(0).getClassName().startsWith("assent.spring.steps.")) { // it has its own checks
+            return verdict;
+        }
+        List<String> methods = frames.stream().map(GuardEntry::nameMethod).toList();
+        List<Object> values = new ArrayList<>();
+        // The method may be a helper, so its caller, its object and the functions that it was given count too.
+        String site = methods.get(0) + ":" + frames.get(0).getLineNumber() + (methods.size() > 1 ? " for " + methods.get(1) : "")
+                + (isDelivery && effect != null ? " with " + readFields(effect, values, true) : "");
+        GuardEntry entry = new GuardEntry(call, verdict == Verdict.RUN, methods, compare(call, verdict, site, values.hashCode()));
+        if (!LocalTransaction.passToStarter(entry) && entry.mistake() != null && WARNED.add(entry.mistake())) {
+            LOG.log(Level.WARNING, "This may be a mistake: {0}", entry.mistake());
         }
         return verdict;
     }
 
-    /** Describes a repetition at a new site, and otherwise returns null. */
-    private static synchronized String compareSite(Call call, Verdict verdict, String site) {
-        List<String> key = List.of(call.namespace(), call.xid(), call.incarnation(), call.branch(), call.op());
-        if (verdict == Verdict.RUN) {
-            SITES.computeIfAbsent(key, same -> new HashSet<>(2)).add(site);
+    /** From the innermost, up to the framework that has called them. */
+    private static List<StackFrame> listCallers(int limit) {
+        List<StackFrame> callers = new ArrayList<>();
+        StackWalker.getInstance().walk(frames -> frames.filter(frame -> !PROXIES.matcher(frame.getClassName()).lookingAt())
+                .limit(limit).allMatch(frame -> (callers.isEmpty() || !DISPATCHERS.matcher(frame.getClassName()).lookingAt())
+                        && callers.add(frame)));
+        return callers;
+    }
+
+    /** Adds the plain values that a lambda has captured, and returns the application's classes among the others. */
+    private static List<String> readFields(Object holder, List<Object> values, boolean opensRecords) {
+        List<String> classes = new ArrayList<>();
+        for (Field field : holder.getClass().getDeclaredFields()) {
+            Object value;
+            try {
+                value = !Modifier.isStatic(field.getModifiers()) && field.trySetAccessible() ? field.get(holder) : null;
+            } catch (IllegalAccessException e) {
+                continue;
+            }
+            if (value instanceof String || value instanceof Number || value instanceof Enum || value instanceof UUID) {
+                values.add(value);
+            } else if (value instanceof Record && opensRecords) {
+                readFields(value, values, false);
+            } else if (value != null && value.getClass().getClassLoader() != null) {
+                classes.add(value.getClass().getSimpleName());
+            }
         }
-        Set<String> sites = SITES.get(key);
-        return verdict != Verdict.DUPLICATE || sites == null || sites.contains(site) ? null
-                : "the guard skips the work at " + site + ", because " + String.join(" and ", sites) + " has handled the same "
-                + (GuardEntry.isDelivery(call) ? "message under the same name. Give each consumer a name of its own"
-                        : "call. Do all work of a call in one effect");
+        return classes;
+    }
+
+    /** Describes a repetition that seems to be other work, and otherwise returns null. */
+    private static synchronized String compare(Call call, Verdict verdict, String site, int valuesHash) {
+        List<String> key = List.of(call.namespace(), call.xid(), call.incarnation(), call.branch(), call.op());
+        First first = FIRSTS.get(key);
+        if (verdict == Verdict.RUN) {
+            Set<String> sites = first == null ? new HashSet<>(2) : first.sites;
+            sites.add(site);
+            FIRSTS.put(key, new First(sites, call.xid(), valuesHash));
+        }
+        if (verdict != Verdict.DUPLICATE || first == null) {
+            return null;
+        } else if (!first.sites.contains(site)) {
+            return "the guard skips the work at " + site + ", because " + String.join(" and ", first.sites) + " has handled the "
+                    + (GuardEntry.isDelivery(call) ? "same message under the same name. If they do different work, give each a "
+                            + "name of its own" : "same call. Do all work of a call in one effect");
+        }
+        // A redelivery brings a new string, and a test's repetition has the same values.
+        return first.id != call.xid() || first.valuesHash == valuesHash ? null : "one delivery enters the guard at " + site
+                + " again with other values, and that effect is skipped as a repetition. Do all work of a message in one effect, "
+                + "or give each part a consumer name of its own";
     }
 }

@@ -99,9 +99,13 @@ public final class Guard {
      */
     public int handle(String method, String target, UnaryOperator<String> headers, byte[] body, Effect effect)
             throws SQLException {
-        int status = handleCall(method, target, headers, body, effect);
-        HandlerWatch.CURRENT.get().noteStatus(status);
-        return status;
+        int status = 500;
+        try {
+            status = handleCall(method, target, headers, body, effect);
+            return status;
+        } finally {
+            HandlerWatch.CURRENT.get().noteStatus(status);
+        }
     }
 
     private int handleCall(String method, String target, UnaryOperator<String> headers, byte[] body, Effect effect)
@@ -143,10 +147,11 @@ public final class Guard {
      */
     public static Verdict enter(Connection connection, Call call) throws SQLException {
         if (connection.getAutoCommit()) {
-            throw new IllegalStateException("the guard needs an open transaction");
+            throw new IllegalStateException("the guard needs an open transaction, but this connection has auto-commit. Within "
+                    + "@Transactional, pass DataSourceUtils.getConnection(dataSource)");
         }
         CallThreads.noteForeignCall();
-        return CallSites.noteEntry(call, new GuardRows(connection, call, call.scopedKey(), 0).enter());
+        return CallSites.noteEntry(call, new GuardRows(connection, call, call.scopedKey(), 0).enter(), null);
     }
 
     /**
@@ -221,7 +226,7 @@ public final class Guard {
         return LocalTransaction.run(dataSource, (connection, fenced) -> {
             OutboxParent.enter(connection, call);
             GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);
-            Verdict verdict = CallSites.noteEntry(call, fenced ? rows.enter() : rows.enterUnfinished());
+            Verdict verdict = CallSites.noteEntry(call, fenced ? rows.enter() : rows.enterUnfinished(), effect);
             if (verdict == Verdict.RUN) {
                 effect.apply(connection, call);
                 // If the effect swallows an error that ended the transaction, the commit would still succeed:

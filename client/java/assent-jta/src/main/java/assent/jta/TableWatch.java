@@ -117,6 +117,7 @@ final class TableWatch {
         statements++;
         locks = null;
         if (result == null) {
+            increments.noteResult(OwnSql.find() == null && transaction.completion.step() == null ? sql : null, null);
             return;
         }
         boolean isQuery = result instanceof ResultSet || Boolean.TRUE.equals(result);

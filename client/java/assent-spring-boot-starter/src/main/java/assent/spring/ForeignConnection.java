@@ -96,6 +96,7 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         if (!outside && TransactionSynchronizationManager.isSynchronizationActive()) {
             LocalScope.find().noteOwnStatement();
         }
+        pools.unguardedWrites().noteConnection(outside ? null : this);
         return watch.execute(outside && pools.isInScope() ? this : null, null, method, sql, () -> watch.execute(
                 pools.workerWrites().findRule(), null, method, sql, () -> Jdbc.forward(statement, method, args)));
     }

@@ -152,7 +152,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     }
 
     /** Hibernate deliberately advances a table of ids in a transaction of its own. */
-    private static boolean isGeneratingId() {
+    static boolean isGeneratingId() {
         return StackWalker.getInstance().walk(frames -> frames.anyMatch(frame -> frame.getClassName()
                 .startsWith("org.hibernate.") && frame.getClassName().endsWith("IsolationDelegate")));
     }

@@ -1,7 +1,9 @@
 package assent.spring;
 
+import assent.client.internal.CallThreads;
 import assent.client.internal.GuardBegin;
 import assent.client.internal.GuardEntry;
+import assent.client.internal.GuardScope;
 import assent.client.internal.HandlerWatch;
 import assent.client.internal.OwnSql;
 import assent.jta.DoubtfulWork;
@@ -37,6 +39,11 @@ final class GuardedWork {
         private int checksLeft;
         /** Whether the guard's latest statements have run on a connection that is watched. */
         private boolean hasSeenGuard;
+        /** That of the next statement and of the guard's latest. Null stands for a pool of assent, or one that is not watched. */
+        private Object connection;
+        private Object guardConnection;
+        /** The work of a delivery runs in a transaction without Spring, whose end is unknown. */
+        private boolean isInPlainTransaction;
         private Work open;
     }
 
@@ -45,15 +52,26 @@ final class GuardedWork {
         private final ThreadState thread = threads.get();
         private final MissedIncrements increments = new MissedIncrements();
         private final Set<Object> unlockedLoads = HAS_ENTITIES ? lostUpdates.beginEffect() : null;
+        private final Object connection = thread.guardConnection;
         private final String method;
         /** Whether it should change a row, and would be seen to. */
         private final boolean expectsWrite;
         private boolean hasWritten;
+        private boolean isSuspended;
+        private boolean hasCommitted;
         private boolean watchesCallbacks;
 
         Work(String method, boolean expectsWrite) {
             this.method = method;
             this.expectsWrite = expectsWrite;
+        }
+
+        /** Within an effect, {@link GuardScope} has stricter rules for the same writes. */
+        WriteRule findRule(Object used) {
+            boolean isSeparate = !hasCommitted && (isSuspended || used != null && used != connection);
+            return !isSeparate || GuardScope.isOpen() || ForeignPools.isGeneratingId() ? this : createRule.apply("the work of "
+                    + method + " writes through another connection than its guard rows, as with REQUIRES_NEW or a second "
+                    + "DataSource. That write stays after a failure, and a retry repeats it");
         }
 
         @Override
@@ -67,7 +85,13 @@ final class GuardedWork {
         }
 
         @Override
+        public void suspend() {
+            isSuspended = true;
+        }
+
+        @Override
         public void resume() {
+            isSuspended = false;
             thread.open = this;
         }
 
@@ -99,12 +123,14 @@ final class GuardedWork {
 
         @Override
         public void afterCommit() {
+            hasCommitted = true;
             watchesCallbacks = watchesCallbacks && !hasChangedEntities();
         }
 
         @Override
         public void afterCompletion(int status) {
             if (status != STATUS_COMMITTED) {
+                thread.checksLeft = 0; // the listener may record its failure
                 close();
             }
         }
@@ -169,10 +195,12 @@ final class GuardedWork {
         ThreadState thread = threads.get();
         boolean hasEnd = TransactionSynchronizationManager.isSynchronizationActive();
         boolean isWatched = thread.hasSeenGuard && HandlerWatch.CURRENT.get() == HandlerWatch.NONE;
+        thread.guardConnection = thread.hasSeenGuard ? thread.guardConnection : null;
         thread.hasSeenGuard = false;
         if (GuardEntry.isDelivery(entry.call())) {
             thread.listeners.addAll(entry.methods());
-            thread.checksLeft = hasEnd || !entry.runs() ? CHECKED_STATEMENTS : 0;
+            thread.checksLeft = CHECKED_STATEMENTS;
+            thread.isInPlainTransaction = entry.runs() && !hasEnd;
         }
         if (entry.runs() && hasEnd && !TransactionSynchronizationManager.getSynchronizations().contains(thread.open)) {
             thread.open = new Work(entry.methods().get(0), isWatched && entry.call().op().matches("action|try"));
@@ -183,25 +211,35 @@ final class GuardedWork {
     /** {@link LostUpdates} needs that too, or its comparison would read a snapshot instead of locking the row. */
     boolean watchesThread() {
         ThreadState thread = threads.get();
-        return GuardBegin.isRunning() || OwnSql.find() == OwnSql.GUARD || thread.open != null || thread.checksLeft > 0;
+        return GuardBegin.isRunning() || OwnSql.find() == OwnSql.GUARD || thread.open != null || thread.checksLeft > 0
+                || CallThreads.isListener();
     }
 
-    void noteGuardStatement() {
-        threads.get().hasSeenGuard = true;
+    void noteConnection(Object connection) {
+        threads.get().connection = connection;
     }
 
-    /** The rule for a statement that no handler surrounds, or null. */
+    /** Call it for every statement. Returns the rule that applies unless a handler has one, or null. */
     WriteRule findRule() {
         ThreadState thread = threads.get();
-        if (thread.open != null || thread.checksLeft == 0) {
-            return thread.open;
+        Object connection = thread.connection;
+        thread.connection = null;
+        if (OwnSql.find() == OwnSql.GUARD) {
+            thread.hasSeenGuard = true;
+            thread.guardConnection = connection;
+            return null;
+        } else if (thread.open != null) {
+            return thread.open.findRule(connection);
+        } else if (thread.checksLeft == 0 || thread.isInPlainTransaction && connection == thread.guardConnection) {
+            return null;
         }
         thread.checksLeft--;
         // JPA writes at the commit, when a transactional method has left the stack.
         return StackWalker.getInstance().walk(frames -> Stream.concat(
                         Stream.ofNullable(TransactionSynchronizationManager.getCurrentTransactionName()),
                         frames.map(GuardEntry::nameMethod)).filter(thread.listeners::contains).findFirst())
-                .map(method -> createRule.apply(method + " writes before or after the guard, or although it has skipped the "
-                        + "message. A redelivery repeats that write. Make it only as part of the guarded work")).orElse(null);
+                .map(method -> createRule.apply(method + " writes outside the guard's transaction, or although the guard has "
+                        + "skipped the message. A redelivery repeats that write. Make it only as part of the guarded work"))
+                .orElse(null);
     }
 }

@@ -5,7 +5,10 @@ import assent.client.OutboxWriter;
 import assent.client.Payload;
 import assent.client.Step;
 import assent.jta.AssentJta;
+import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.OpenManagers;
+import assent.spring.web.SpringInternals;
 import jakarta.transaction.Status;
 import jakarta.transaction.Synchronization;
 import java.lang.System.Logger.Level;
@@ -42,6 +45,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     private final OutboxWriter writer;
     private final DataSource dataSource;
     private final JdbcTemplate jdbc;
+    private final DoubtPolicy doubts = new DoubtPolicy(LOG);
     private volatile ApplicationContext context;
     private volatile Unlocked unlocked = Unlocked.WARN;
     private volatile SingletonSupplier<Function<Object, String>> json = SingletonSupplier.of(() -> Payload::writeJson);
@@ -60,7 +64,9 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     @Override
     public void setApplicationContext(ApplicationContext applicationContext) {
         context = applicationContext;
-        unlocked = AssentProperties.bind(applicationContext.getEnvironment()).outboxUnlocked();
+        AssentProperties properties = AssentProperties.bind(applicationContext.getEnvironment());
+        properties.configure(doubts);
+        unlocked = properties.outboxUnlocked();
         json = SingletonSupplier.of(() -> OutboxJson.create(applicationContext));
     }
 
@@ -196,6 +202,11 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
 
         @Override
         public void beforeCommit(boolean readOnly) {
+            String failed = SpringInternals.findFailedMethod();
+            if (failed != null) {
+                doubts.report(DoubtfulWork.CHECKED_EXCEPTIONS, DoubtPolicy.Refusal.IF_LISTED, failed + " has thrown a checked "
+                        + "exception, but Spring commits its messages. Add rollbackFor or noRollbackFor to its @Transactional");
+            }
             if (locks != null) {
                 locks.collectEntries();
             }

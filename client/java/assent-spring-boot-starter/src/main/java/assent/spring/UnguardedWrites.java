@@ -56,6 +56,11 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         guardedWork.noteEntry(entry);
     }
 
+    /** The thread's next statement runs on this connection, which is no part of a JTA transaction or of a known effect. */
+    void noteConnection(Object connection) {
+        guardedWork.noteConnection(connection);
+    }
+
     void noteBean(Object bean) {
         guardedWork.noteBean(bean);
     }
@@ -66,15 +71,15 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
     /** The rule for a statement of this thread, or null. */
     WriteRule findRule() {
+        WriteRule ofListener = guardedWork.findRule();
         if (OwnSql.find() == OwnSql.GUARD) {
-            guardedWork.noteGuardStatement();
             return null;
         } else if (GuardScope.isSuspended()) {
             return new SeparateWrite(DoubtfulWork.SEPARATE_WRITES, "an effect of the guard writes outside its transaction, as "
                     + "with REQUIRES_NEW. That write stays after a failure, and a retry repeats it. Write it in the same "
                     + "transaction", Refusal.BY_ALL, null);
         }
-        return HandlerWatch.CURRENT.get() instanceof Handler handler ? handler.findRule() : guardedWork.findRule();
+        return HandlerWatch.CURRENT.get() instanceof Handler handler ? handler.findRule() : ofListener;
     }
 
     private final class SeparateWrite implements WriteRule {
@@ -220,7 +225,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                 return status;
             }
             String reason = "the handler of " + name + " responds with success, although the guard has not run the " + op
-                    + " and has returned " + guardStatus + ". Respond with the status that Guard.handle returns";
+                    + (guardStatus == 500 ? " and has thrown. Let that exception pass"
+                            : " and has returned " + guardStatus + ". Respond with the status that Guard.handle returns");
             if (canChange && doubts.refuses(DoubtfulWork.FAILED_REQUESTS, Refusal.IF_LISTED)) {
                 return guardStatus;
             }

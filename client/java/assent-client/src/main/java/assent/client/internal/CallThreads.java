@@ -5,10 +5,13 @@ import java.util.regex.Pattern;
 
 /** Not part of the API. Distinguishes the threads on which calls arrive from the workers to which a call could hand work. */
 public final class CallThreads {
+    private static final Pattern CONTAINERS =
+            Pattern.compile("org\\.springframework\\.(?:kafka|jms|amqp\\.rabbit)\\.listener\\.");
     /** Such a thread gets its work from the network, a broker or a clock. */
     private static final Pattern SOURCES = Pattern.compile("org\\.apache\\.catalina\\.|org\\.eclipse\\.jetty\\.|io\\.undertow\\."
-            + "|io\\.grpc\\.|org\\.quartz\\."
-            + "|org\\.springframework\\.(?:(?:kafka|jms|amqp\\.rabbit)\\.listener|scheduling\\.support|boot)\\.");
+            + "|io\\.grpc\\.|org\\.quartz\\.|org\\.springframework\\.(?:scheduling\\.support|boot)\\.|" + CONTAINERS.pattern());
+    private static final ThreadLocal<Boolean> IS_LISTENER = ThreadLocal.withInitial(() -> StackWalker.getInstance()
+            .walk(frames -> frames.anyMatch(frame -> CONTAINERS.matcher(frame.getClassName()).lookingAt())));
     private static final ThreadLocal<Boolean> IS_WORKER = ThreadLocal.withInitial(CallThreads::inspectStack);
     /** The transactions that are open, or that have ended without a commit of which this process knows. */
     private static final AtomicLong UNCOMMITTED = new AtomicLong();
@@ -77,6 +80,11 @@ public final class CallThreads {
 
     public static boolean isWorker() {
         return IS_WORKER.get();
+    }
+
+    /** Whether a container of Spring delivers messages on this thread. */
+    public static boolean isListener() {
+        return IS_LISTENER.get();
     }
 
     private static boolean inspectStack() {

@@ -31,7 +31,7 @@ public interface HandlerWatch {
     default void leaveGuard() {
     }
 
-    /** {@code Guard.handle} returns it. */
+    /** {@code Guard.handle} returns it, or throws if it is 500. */
     default void noteStatus(int status) {
     }
 

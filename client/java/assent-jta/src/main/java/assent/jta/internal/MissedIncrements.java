@@ -8,15 +8,16 @@ import java.util.TreeSet;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** Not part of the API. The tables in which an update such as {@code balance = balance - 30} has matched no row. */
+/** Not part of the API. The tables in which an update such as {@code balance = balance - 30} has matched no row or failed. */
 public final class MissedIncrements {
     private static final Pattern INCREMENT = Pattern.compile("\\b(\\w++)[`\"]?\\s*=\\s*\\(?(?:\\w+\\.)?[`\"]?\\1[`\"]?\\s*[-+]");
 
     private final Set<String> tables = new TreeSet<>();
+    private final Set<String> failed = new TreeSet<>();
 
-    /** {@code result} is a statement's count of rows, or the counts of a batch. */
+    /** {@code result} is a statement's count of rows, the counts of a batch, or null after an error. */
     public void noteResult(String sql, Object result) {
-        boolean hasMissed = result instanceof Number count && count.longValue() == 0
+        boolean hasMissed = result == null || result instanceof Number count && count.longValue() == 0
                 || result instanceof int[] counts && Arrays.stream(counts).anyMatch(each -> each == 0);
         if (sql == null || !hasMissed && tables.isEmpty()) {
             return;
@@ -26,19 +27,21 @@ public final class MissedIncrements {
         if (!target.lookingAt()) {
             return;
         }
-        if (target.group(1) != null) { // the update was the first half of an upsert
+        if (target.group(1) != null && result != null) { // the update was the first half of an upsert
             tables.remove(target.group(2));
         } else if (hasMissed && INCREMENT.matcher(text).find()) {
-            tables.add(target.group(2));
+            (result == null ? failed : tables).add(target.group(2));
         }
     }
 
     public boolean isEmpty() {
-        return tables.isEmpty();
+        return tables.isEmpty() && failed.isEmpty();
     }
 
     /** Call it if other work commits. Throws if that is to be refused. */
     public void report(DoubtPolicy doubts, DoubtfulWork kind) {
+        failed.forEach(table -> doubts.warn(kind, DoubtPolicy.Refusal.NEVER, "an update that adds to or subtracts from a row of "
+                + table + " has failed, but the other work commits. Let its exception pass, unless the update was repeated"));
         tables.forEach(table -> doubts.report(kind, DoubtPolicy.Refusal.IF_LISTED, "an update has added to or subtracted from "
                 + "no row of " + table + ", but the other work commits. Check the number of rows, and throw"));
     }

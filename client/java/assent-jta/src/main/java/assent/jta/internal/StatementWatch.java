@@ -60,7 +60,13 @@ public final class StatementWatch {
         } else if (server != null && isQuery && (server.isPostgresql() || !NEEDS_NEIGHBOUR.matcher(sql).find())) {
             return observe(server, rule, failBranch, execution);
         }
-        Object result = execution.run();
+        Object result;
+        try {
+            result = execution.run();
+        } catch (SQLException e) {
+            rule.noteResult(sql, null);
+            throw e;
+        }
         rule.noteResult(sql, isWrite && Boolean.FALSE.equals(result) ? (Object) statement.getUpdateCount() : result);
         if (Jdbc.seemsToWrite(sql, result)) {
             judgeWrite(rule, failBranch);

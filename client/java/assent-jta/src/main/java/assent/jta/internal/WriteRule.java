@@ -20,7 +20,7 @@ public interface WriteRule {
 
     void noteWrite() throws SQLException;
 
-    /** A statement has run. {@code result} is its count of rows if it has one. */
+    /** A statement has run. {@code result} is its count of rows if it has one, and null after an error. */
     default void noteResult(String sql, Object result) {
     }
 
