@@ -45,6 +45,14 @@ final class GuardedWork {
         /** The work of a delivery runs in a transaction without Spring, whose end is unknown. */
         private boolean isInPlainTransaction;
         private Work open;
+
+        /** A joined request leaves its thread before its transaction ends. */
+        Work findOpen() {
+            if (open != null && !open.isSuspended && !open.hasCommitted && !open.isCurrent()) {
+                open = null;
+            }
+            return open;
+        }
     }
 
     /** The work of one transaction, which may have entered the guard for a whole batch. */
@@ -58,12 +66,19 @@ final class GuardedWork {
         private final boolean expectsWrite;
         private boolean hasWritten;
         private boolean isSuspended;
+        private boolean hasLastCallback;
+        /** Until that last callback. */
         private boolean hasCommitted;
         private boolean watchesCallbacks;
 
         Work(String method, boolean expectsWrite) {
             this.method = method;
             this.expectsWrite = expectsWrite;
+        }
+
+        boolean isCurrent() {
+            return TransactionSynchronizationManager.isSynchronizationActive()
+                    && TransactionSynchronizationManager.getSynchronizations().contains(this);
         }
 
         /** Within an effect, {@link GuardScope} has stricter rules for the same writes. */
@@ -109,6 +124,7 @@ final class GuardedWork {
                 hasWritten = hasWritten || hasChangedEntities();
                 checkChanges();
             }
+            hasLastCallback = true;
             watchesCallbacks = HAS_ENTITIES && SpringInternals.hasCallbacks();
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
@@ -123,7 +139,7 @@ final class GuardedWork {
 
         @Override
         public void afterCommit() {
-            hasCommitted = true;
+            hasCommitted = hasLastCallback;
             watchesCallbacks = watchesCallbacks && !hasChangedEntities();
         }
 
@@ -176,7 +192,7 @@ final class GuardedWork {
     }
 
     private Set<Object> findUnlockedLoads() {
-        Work open = threads.get().open;
+        Work open = threads.get().findOpen();
         return open == null ? null : open.unlockedLoads;
     }
 
@@ -202,7 +218,7 @@ final class GuardedWork {
             thread.checksLeft = CHECKED_STATEMENTS;
             thread.isInPlainTransaction = entry.runs() && !hasEnd;
         }
-        if (entry.runs() && hasEnd && !TransactionSynchronizationManager.getSynchronizations().contains(thread.open)) {
+        if (entry.runs() && hasEnd && (thread.open == null || !thread.open.isCurrent())) {
             thread.open = new Work(entry.methods().get(0), isWatched && entry.call().op().matches("action|try"));
             TransactionSynchronizationManager.registerSynchronization(thread.open);
         }
@@ -211,7 +227,7 @@ final class GuardedWork {
     /** {@link LostUpdates} needs that too, or its comparison would read a snapshot instead of locking the row. */
     boolean watchesThread() {
         ThreadState thread = threads.get();
-        return GuardBegin.isRunning() || OwnSql.find() == OwnSql.GUARD || thread.open != null || thread.checksLeft > 0
+        return GuardBegin.isRunning() || OwnSql.find() == OwnSql.GUARD || thread.findOpen() != null || thread.checksLeft > 0
                 || CallThreads.isListener();
     }
 
@@ -228,7 +244,7 @@ final class GuardedWork {
             thread.hasSeenGuard = true;
             thread.guardConnection = connection;
             return null;
-        } else if (thread.open != null) {
+        } else if (thread.findOpen() != null) {
             return thread.open.findRule(connection);
         } else if (thread.checksLeft == 0 || thread.isInPlainTransaction && connection == thread.guardConnection) {
             return null;
