@@ -2,12 +2,14 @@
 import contextlib
 import secrets
 
+import httpx
 import pytest
 import stacks
 from stacks import enter, expect_report
 from test_guard import make_request
 
 import assent
+import assent.httpx
 
 STACKS = pytest.mark.parametrize("stack", [stack for stack in stacks.list_stacks() if stack.server != "mysql"], ids=str)
 DJANGO = pytest.mark.parametrize("stack", [stacks.Stack(stacks.Django, stacks.DJANGO_POSTGRESQL, "postgresql")], ids=str)
@@ -90,7 +92,7 @@ def test_a_second_handler_under_one_name_is_reported(run_consumer, caplog):
 def test_a_second_piece_of_work_at_one_site_is_reported(run_consumer, caplog):
     async def test(layer, guard, account):
         class Handler:
-            async def book(self, message_id, line):
+            async def book(self, message_id, line, attempt):
                 async with consume(guard, layer, message_id) as is_first:
                     if is_first:
                         await layer.add(account, line["amount"])
@@ -104,7 +106,7 @@ def test_a_second_piece_of_work_at_one_site_is_reported(run_consumer, caplog):
             (Handler, account, 2, "another value of `line`"), (Other, redelivered, 1, "a name of its own"),
         ]:
             with expect_report("logged" * bool(warning), warning or "guard", caplog):
-                await kind().book(message_id, {"amount": amount})
+                await kind().book(message_id, {"amount": amount}, secrets.token_hex(8))
 
     assert run_consumer(test) == 1
 
@@ -166,6 +168,36 @@ def test_an_object_that_precedes_the_block_is_checked(run_consumer, postgresql, 
                     row.save()
 
     assert run_consumer(test) == 14
+
+
+@pytest.mark.parametrize("stack", [stack for stack in stacks.list_stacks() if stack.server == "mariadb"], ids=str)
+def test_an_unread_error_of_a_procedure_fails_the_block(run_consumer, mariadb):
+    mariadb.run("create or replace procedure credit_and_fail(name text) begin update account set balance = 1 where id = name; "
+                "select 1; signal sqlstate '45000' set message_text = 'no funds'; end")
+
+    async def test(layer, guard, account):
+        with pytest.raises(Exception, match="no funds|failed or ended inside the block"):
+            async with consume(guard, layer, account):
+                await layer.execute(f"call credit_and_fail('{account}')")
+
+    assert run_consumer(test) == 0
+
+
+@DJANGO
+def test_a_request_of_a_failed_block_is_reported(run_consumer, caplog):
+    transport = httpx.MockTransport(lambda request: httpx.Response(200))
+    http = assent.httpx.intercept(httpx.Client(transport=transport), ["http://bank.test"], key="k" * 32)
+
+    async def test(layer, guard, account):
+        for method, fails, report in ("GET", True, ""), ("POST", False, ""), ("POST", True, "logged"):
+            with expect_report(report, "a repetition sends it again", caplog), contextlib.suppress(KeyError):
+                async with consume(guard, layer, secrets.token_hex(8)):
+                    await layer.add(account, 1)
+                    http.request(method, "http://bank.test/credit")
+                    if fails:
+                        raise KeyError
+
+    assert run_consumer(test) == 1
 
 
 @DJANGO

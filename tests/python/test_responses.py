@@ -224,6 +224,23 @@ def participant(request, kind):
         yield participant
 
 
+@pytest.mark.parametrize("kind", [kind for kind in KINDS if "psycopg" in kind or "asyncpg" in kind])
+@pytest.mark.parametrize("status", [409, 200])
+def test_a_block_may_catch_an_error_and_return_a_refusal(participant, status):
+    async def plan(participant, handle, open_block):
+        async with open_block():
+            await participant.add(handle, 10)
+            try:
+                await participant.add(handle, 2 ** 70)
+                if participant.handle == "session":
+                    await resolve(handle.flush())
+            except Exception:
+                return status, {}
+
+    assert participant.call(plan) == (409 if status == 409 else 500)
+    assert participant.read_stored() == 100
+
+
 @pytest.mark.parametrize("kind", KINDS)
 def test_only_a_successful_response_commits(participant):
     for name, plan in DENIALS.items():

@@ -6,6 +6,7 @@ import contextvars
 import decimal
 import inspect
 import itertools
+import re
 import reprlib
 import sys
 import sysconfig
@@ -23,6 +24,7 @@ CALLS_MAX = 4096
 SITES_MAX = 8
 VARIABLES_MAX = 16
 STANDARD_LIBRARY = sysconfig.get_path("stdlib")
+COUNTER = re.compile(r"^_$|attempt|retr|tries")  # the variable of a loop that repeats the same work
 GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 OTHER_SITE = "the guard skips the block at {}, because {} has handled the same {}"
 SAME_NAME = "message under the same name: if they do different work, give each a name of its own"
@@ -131,8 +133,10 @@ def note_entry(call: Call, verdict: str, header: object = None) -> None:
         return
     if site not in earlier.sites:
         warn_once(OTHER_SITE.format(site, earlier.sites[-1], SAME_CALL if header is None else SAME_NAME))
-    elif header is earlier.header and (names := [n for n in values if earlier.values.get(n, values[n]) != values[n]]):
-        warn_once(SAME_DELIVERY.format(site, names[0]))
+    elif header is earlier.header:
+        changed = (name for name, value in values.items() if earlier.values.get(name, value) != value)
+        if name := next(itertools.filterfalse(COUNTER.search, changed), ""):
+            warn_once(SAME_DELIVERY.format(site, name))
 
 
 def check_consumer_write(database: object) -> None:

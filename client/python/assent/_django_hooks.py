@@ -30,7 +30,7 @@ from ._errors import Error
 from ._foreign import SERVERS, Server, Watch, has_written, is_insert, query
 from ._handler import current_handler
 from ._held_blocks import check_unlock
-from ._local import check_other_connection, enlisted, follow_statement
+from ._local import check_other_connection, enlisted, finish_results, follow_statement
 from ._local_settings import LocalSettings
 from ._savepoints import Effect, Span, find_scope, record_effect
 from ._scope import Enclosing, current, find_watching_scope, warn_once
@@ -280,6 +280,11 @@ def prepare_cursor(original: Callable[..., Any], wrapper: Any, cursor: Any) -> A
     return prepared
 
 
+def exit_cursor(original: Callable[..., None], cursor: Any, *exception: object) -> None:
+    finish_results(cursor.db.connection, cursor.db.vendor, cursor.cursor)
+    original(cursor, *exception)
+
+
 def route_write(original: Callable[..., str], router: Any, *args: Any, **hints: Any) -> str:
     alias = original(router, *args, **hints)
     if (scope := current.get()) is not None:
@@ -293,9 +298,9 @@ def get_rollback_checks(wrapper: Any) -> dict[object, Callable[[], None]]:
     return checks
 
 
-def list_enclosing() -> Iterator[Enclosing]:
+def list_enclosing(own: object) -> Iterator[Enclosing]:
     for wrapper in connections.all(initialized_only=True) if settings.configured and is_blocking.get() else ():
-        if wrapper.connection is None or all(atomic._from_testcase for atomic in wrapper.atomic_blocks):
+        if wrapper is own or wrapper.connection is None or all(atomic._from_testcase for atomic in wrapper.atomic_blocks):
             continue
         # The servers' counts would include the data of a test, and except in PostgreSQL earlier transactions.
         is_exact = wrapper.vendor == "postgresql" and not wrapper.atomic_blocks[0]._from_testcase
@@ -470,6 +475,7 @@ def replace_method(owner: type, name: str, replacement: Callable[..., Any]) -> N
 
 for method_name in "_execute", "_executemany", "callproc":
     replace_method(CursorWrapper, method_name, run_statement)
+replace_method(CursorWrapper, "__exit__", exit_cursor)
 replace_method(CursorWrapper, "__getattr__", get_cursor_attribute)
 replace_method(BaseDatabaseWrapper, "_prepare_cursor", prepare_cursor)
 replace_method(ConnectionRouter, "db_for_write", route_write)

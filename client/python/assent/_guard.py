@@ -86,6 +86,10 @@ NO_ROW = (
     "the queries of a step, action or try have changed no row, but it counts as done, and a rollback will compensate "
     "it: check their results, and raise an exception to decline"
 )
+SENT_REQUEST = (
+    "a guarded block has sent a request to {} and then failed.  Nothing undoes that request, and a repetition sends it "
+    "again: use the outbox or a branch of its own, or send an idempotent request in assent.outside()"
+)
 FAILED_HOOK = (
     "a hook of branch %r of %r has failed after the commit, and a repeated call skips that hook and the later ones: "
     "write in the block itself, or send a message for an effect that must not be lost"
@@ -390,6 +394,8 @@ class GuardedBlock:
         if self._scope is None or self.is_committed:
             return
         self._scope.has_failed = True
+        if self._scope.called_service and self.is_delivered and FIRST_STATES[self._call.op] == TRIED:
+            warn_once(SENT_REQUEST.format(self._scope.called_service))
         if self._local.database.has_kept_writes:
             self._scope.tolerate_write(KEPT)
         if outside_write := self._flags_outside_writes and self._scope.outside_write:
@@ -431,6 +437,18 @@ class GuardedBlock:
                     raise Error("CONFLICT", ENDED)
         if result is None:
             handler.expect_success(functools.partial(self._report_contradiction, handler, True, False))
+
+    def defer_failure(self, error: Error, handler: Handler) -> bool:
+        """A block that has caught an SQL error may be returning a refusal, which its rollback makes true."""
+
+        async def check_response(result: Result | None) -> None:
+            if result not in ("FAILURE", "ERROR"):
+                raise error
+
+        is_undone = ENDED in str(error) and not self.is_committed and not self._may_have_escaped
+        if is_deferred := is_undone and handler.can_hold() and is_left_by_return():
+            handler.hold(HeldBlock(error, is_blocking.get(), check_response, lambda: False))
+        return is_deferred
 
     def report_refusal(self, handler: Handler) -> None:
         """The final response refuses the call."""
@@ -563,6 +581,7 @@ class AsyncGuard(BaseGuard):
             of_call.note_block(self._strict == "all")
         await record_contradiction(connection, self._table, call)
         request._open_blocks.append(call)
+        returning: GuardedBlock | None = None  # whose body has ended without an exception
         try:
             local = await open_local(connection)
             block, source = GuardedBlock(local, self._table, call), local.source or type(local.database)
@@ -582,8 +601,12 @@ class AsyncGuard(BaseGuard):
                 if verdict not in REFUSALS:
                     opened = local.database.connection if is_connector(connection) else connection
                     yield dataclasses.replace(call, first=verdict == "RUN", connection=opened)
+                    returning = block if verdict == "RUN" else None
             if verdict == "RUN":
                 request._response.first_blocks[self._table, source] = handler
+        except Error as error:
+            if handler is None or returning is None or not returning.defer_failure(error, handler):
+                raise
         finally:
             request._open_blocks.pop()
         if verdict in REFUSALS:  # only after the commit: the rows may bar a later call

@@ -17,6 +17,7 @@ from ._call import Call
 from ._call_sites import check_consumer_write
 from ._database import ENDED, Database, is_connection, list_classes, wrap_connection
 from ._errors import Error
+from ._foreign import read_error_code
 from ._handler import current_handler
 from ._late_tasks import watch_connection
 from ._local_settings import LocalSettings
@@ -26,6 +27,7 @@ from ._scope import current, get_handler_scope, is_incidental, warn_once
 from ._sql_text import calls_routine, has_writing_clause
 from ._unseen_writes import INCREMENT, WRITE, TableUsage, check_outside_rows
 
+CLIENT_ERRORS = range(2000, 3000)  # of MariaDB and MySQL
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
 MISSED = (
     "a block has added to or subtracted from no row of {}, but commits its other work: check the update's number of "
@@ -85,6 +87,16 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
             follow_savepoints(connection, label(), commands)
         elif not markers.sees_statements:
             markers.follow(commands)
+
+
+def finish_results(driver: object, kind: str, cursor: Any) -> None:
+    """A framework is about to close the cursor, and would ignore the error of a script's or procedure's later part."""
+    if kind in ("mysql", "mariadb") and id(driver) in enlisted and (scope := find_scope()) is not None:
+        try:
+            cursor.close()
+        except Exception as error:
+            if isinstance(code := read_error_code(error), int) and code not in CLIENT_ERRORS:
+                scope.fail(f"a later statement of a script or procedure has failed, and nothing has read that: {error}")
 
 
 def is_connector(handle: object) -> bool:

@@ -58,11 +58,15 @@ class Pending:
         self.keys: set[str | None] = set()  # of its rows
         self.unstamped: dict[str, list[str]] = {}  # xids by table
         self.prepared: list[Prepared] = []
-        self.hooks = ""  # once its commit has begun: the module that knows the framework's other transactions
         self._requeued = 0
 
     def has_last_step(self) -> bool:
         return bool(self.unstamped) or any(message.has_key for message in self.prepared[self._requeued :])
+
+    def check_enclosing(self, hooks: str, own: object) -> None:
+        """Call it before the commit.  The other transactions of a block's thread may be part of that block."""
+        if (self.tables or self.prepared) and id(self.database.connection) not in enlisted:
+            check_sent_messages(hooks, own)
 
     async def before_commit(self) -> None:
         """Call it after the transaction's last statement.  If it fails, roll back.  It may be repeated."""
@@ -76,9 +80,6 @@ class Pending:
         for outbox, table in self.tables.items():
             outbox._notify_leader(table)
         await submit_all(self.prepared)
-        if self.hooks and (self.tables or self.prepared):
-            with contextlib.suppress(Exception):  # another connection is broken
-                check_sent_messages(self.hooks)
 
 
 class FrameworkSender(Sender, Protocol):

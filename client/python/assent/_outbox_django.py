@@ -36,12 +36,15 @@ class Hooks:
         try:
             if not self.is_lost():
                 with self._wrapper.wrap_database_errors:
-                    run(self.pending.before_commit())
+                    run(self._prepare())
         except BaseException:
             self._abandon()
             raise
-        self.pending.hooks = "._django_hooks"
         self._end("commit")
+
+    async def _prepare(self) -> None:
+        self.pending.check_enclosing("._django_hooks", self._wrapper)
+        await self.pending.before_commit()
 
     def _abandon(self) -> None:
         """After an error that is not the database's, atomic() only turns autocommit on, which commits on MySQL."""

@@ -200,6 +200,8 @@ class Services:
         if is_cancel and message.may_write() and any(is_within(url, service) for service in self._urls):
             warn_or_refuse(scope, UNDONE_TWICE, is_due=True)
         if scope.tx is None and scope is not background and not isinstance(scope, Spawned):
+            if isinstance(scope, Block) and message.may_write():
+                scope.called_service = message.name_service()
             if scope.tables is not None:
                 scope.tables.check_outside(message.name_service())
             return None

@@ -203,6 +203,7 @@ class Block(Scope):
         self.is_write_tolerated = False  # it is that of a thread or of another service
         self.abandoned: list[object] = []
         self.has_failed = False
+        self.called_service = ""  # to which it has sent a changing request without a transaction
         self.has_routed_write = False
         self.has_declared_work = self._outer is not None and self._outer.is_deliberate  # `outside()` is in or around it
         self.outside_reads: set[str] = set()  # the words of its queries in `outside()`
@@ -603,10 +604,10 @@ class Enclosing(NamedTuple):
     is_certain: bool
 
 
-def list_enclosing(modules: Sequence[ModuleType]) -> list[Enclosing]:
+def list_enclosing(modules: Sequence[ModuleType], own: object = None) -> list[Enclosing]:
     if isinstance(scope := current.get(), Block) or (scope is not None and scope.is_deliberate):
         return []
-    return [found for module in modules for found in module.list_enclosing()]
+    return [found for module in modules for found in module.list_enclosing(own)]
 
 
 def check_enclosing_transactions(is_strict: bool) -> None:
@@ -621,14 +622,14 @@ def check_enclosing_transactions(is_strict: bool) -> None:
         warn_once(message)
 
 
-def check_sent_messages(hooks: str) -> None:
-    """A transaction with messages has committed.  `hooks` names the module of its framework."""
-    module = sys.modules.get(__package__ + hooks)
-    for found in list_enclosing([module] if module else []):
-        warn_once(
-            f"a message has committed inside {found.name}, and is delivered even if that rolls back: pass send() the "
-            "session or alias of those writes, or commit the message in assent.outside()"
-        )
+def check_sent_messages(hooks: str, own: object) -> None:
+    """The local transaction `own` is about to commit messages.  `hooks` names the module of its framework."""
+    with contextlib.suppress(Exception):  # another connection is broken, or the hooks have not been installed
+        for found in list_enclosing([sys.modules[f"{__package__}{hooks}"]], own):
+            warn_once(
+                f"a message commits inside {found.name}, and is delivered even if that rolls back: send it in the "
+                "transaction of those writes, or commit it in assent.outside()"
+            )
 
 
 def check_abandoned(find_handle: Callable[[], object]) -> None:

@@ -50,6 +50,18 @@ def listen_to_changes(listener: Callable[[Session], None]) -> None:
     wrap(Session, "_delete_impl", lambda session: session)
 
 
+def listen_to_closing(listener: Callable[[Connection, Any], None]) -> None:
+    """No event precedes the closing of a cursor, whose errors SQLAlchemy only logs."""
+    original = Connection._safe_close_cursor
+
+    @functools.wraps(original)
+    def close_cursor(connection: Connection, cursor: Any) -> None:
+        listener(connection, cursor)
+        original(connection, cursor)
+
+    Connection._safe_close_cursor = close_cursor  # type: ignore[method-assign,assignment]
+
+
 def renew_savepoint(connection: Connection) -> None:
     """Release the innermost one and set it again, without SQLAlchemy's knowledge."""
     nested: Any = connection.get_nested_transaction()
@@ -155,6 +167,7 @@ def check_methods() -> None:
         (Session, "_delete_impl", 4),
         (InstanceState, "_modified_event", 4),
         (Connection, "_is_autocommit_isolation", 1),
+        (Connection, "_safe_close_cursor", 2),
         (Connection, "_get_required_transaction", 1),
     ):
         inspect.signature(getattr(owner, name)).bind(*[None] * count)

@@ -16,7 +16,7 @@ from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
 from . import _sqlalchemy_overwrites  # noqa: F401  (for its listeners)
 from ._foreign import has_written, is_insert
 from ._handler import identify_caller
-from ._local import check_other_connection, enlisted, find_markers, follow_statement
+from ._local import check_other_connection, enlisted, find_markers, finish_results, follow_statement
 from ._savepoints import Effect, Span, find_scope, record_effect
 from ._scope import Block, Enclosing, Scope, current, warn_once
 from ._sqlalchemy_hooks import (
@@ -26,7 +26,7 @@ from ._sqlalchemy_hooks import (
     is_autocommit,
 )
 from ._sqlalchemy_hooks import find_watch as find_connection_watch
-from ._sqlalchemy_internals import listen_to_changes, renew_savepoint
+from ._sqlalchemy_internals import listen_to_changes, listen_to_closing, renew_savepoint
 
 WATCH = "_assent_watch"  # of a SessionTransaction
 WRITERS_MAX = 8
@@ -62,11 +62,11 @@ def record_writer(writer: object) -> None:
         writers.set((*writers.get()[-WRITERS_MAX:], entry))
 
 
-def list_enclosing() -> Iterator[Enclosing]:
+def list_enclosing(own: object) -> Iterator[Enclosing]:
     for writer, caller in writers.get():
-        if caller == hash(identify_caller()) and is_uncommitted(writer()):
+        if caller == hash(identify_caller()) and writer() is not own and is_uncommitted(writer()):
             yield Enclosing("a transaction of SQLAlchemy", "commit it first, or write in the block", True)
-    while unseen:
+    while unseen and own is None:
         with contextlib.suppress(KeyError, RuntimeError):  # another thread is at work
             if is_uncommitted(unseen.pop()):
                 remedy = "if it has written, commit it first or write in the block,"
@@ -291,6 +291,14 @@ def record_write(connection: Connection, cursor: Any, sql: str, parameters: obje
         record_effect(scope, Effect("write" if is_member else "foreign write", description, connection))
     elif not is_member:
         record_writer(connection.get_transaction())
+
+
+def check_results(connection: Connection, cursor: Any) -> None:
+    if enlisted and not connection.closed and not connection.invalidated:
+        finish_results(connection.connection.driver_connection, connection.dialect.name, cursor)
+
+
+listen_to_closing(check_results)
 
 
 @event.listens_for(Engine, "handle_error")
