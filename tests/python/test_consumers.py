@@ -1,5 +1,6 @@
 """A consumer whose guard row and work would not commit together is reported, and a correct one is not."""
 import contextlib
+import dataclasses
 import secrets
 
 import httpx
@@ -118,6 +119,9 @@ def test_a_second_block_of_one_try_is_reported_without_a_framework(run_consumer,
             with expect_report("", "same call", caplog), guard.enter(layer.handle, make_request("try", account)):
                 await layer.add(account, 1)
         with expect_report("logged", "same call", caplog), guard.enter(layer.handle, make_request("try", account)):
+            await layer.add(account, 10)
+        other = dataclasses.replace(make_request("try", account), body=b"another account")
+        with expect_report("logged", "path or body differs", caplog), guard.enter(layer.handle, other):
             await layer.add(account, 10)
 
     assert run_consumer(test) == 1

@@ -153,6 +153,23 @@ def test_a_message_that_commits_before_the_writes_around_it_is_reported(run, cap
     run(test)
 
 
+def test_a_message_beside_an_increment_of_no_row_is_reported(run, caplog):
+    async def test(sender):
+        account = secrets.token_hex(8)
+        debit = f"update account set balance = balance - 5 where id = '{account}'"
+        async with sender.begin():
+            await sender.layer.execute(debit)
+        for statements, report in ([], ""), ([debit], "logged"), ([debit, f"insert into account values ('{account}', 0)"], ""):
+            with stacks.expect_report(report, "subtracted from no row of account", caplog):
+                async with sender.begin():
+                    for sql in statements:
+                        await sender.layer.execute(sql)
+                    await sender.send("paid")
+        assert await sender.list_outcomes() == ["COMMITTED"] * 3
+
+    run(test)
+
+
 def test_only_what_commits_is_delivered(run, receiver, node_url):
     async def test(sender):
         with pytest.raises(KeyError):

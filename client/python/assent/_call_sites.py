@@ -33,6 +33,10 @@ SAME_DELIVERY = (
     "one delivery enters the guard at {} again with another value of `{}`, and that block is skipped as a repetition: "
     "do all work of a message in one block, or give each part a consumer name of its own"
 )
+OTHER_REQUEST = (
+    "the guard skips a repeated {}, but its path or body differs from that of the first: give each piece of work "
+    "a branch name of its own"
+)
 OUTSIDE_WRITE = (
     "the consumer {} writes to the database {!r} before or after its guarded block, so a redelivery repeats that "
     "write: write in the block, or declare a deliberate write with assent.outside()"
@@ -62,6 +66,7 @@ class Summary(reprlib.Repr):
 
 summary = Summary()
 entries: collections.OrderedDict[tuple[str, str, str], Entry] = collections.OrderedDict()  # of recent calls
+requests: collections.OrderedDict[tuple[str, str, str], int] = collections.OrderedDict()  # their hashes
 entries_lock = threading.Lock()
 consumers: set[CodeType] = set()  # the functions that have entered `consume()`, or have called one that has
 # The last `consume()` has not returned: a write is that of its hooks, or records its failure.
@@ -137,6 +142,19 @@ def note_entry(call: Call, verdict: str, header: object = None) -> None:
         changed = (name for name, value in values.items() if earlier.values.get(name, value) != value)
         if name := next(itertools.filterfalse(COUNTER.search, changed), ""):
             warn_once(SAME_DELIVERY.format(site, name))
+
+
+def compare_request(call: Call, verdict: str, target: str) -> None:
+    """Two pieces of work may have got one branch name."""
+    key, digest = (make_scoped_key(call), call.branch, call.op), hash((target, bytes(call.body)))
+    with entries_lock:
+        if verdict == "RUN":
+            requests[key] = digest
+        if len(requests) > CALLS_MAX:
+            requests.popitem(last=False)
+        is_other = verdict == "DUPLICATE" and requests.get(key, digest) != digest
+    if is_other:
+        warn_once(OTHER_REQUEST.format(call.op))
 
 
 def check_consumer_write(database: object) -> None:

@@ -30,7 +30,7 @@ from ._errors import Error
 from ._foreign import SERVERS, Server, Watch, has_written, is_insert, query
 from ._handler import current_handler
 from ._held_blocks import check_unlock
-from ._local import check_other_connection, enlisted, finish_results, follow_statement
+from ._local import check_other_connection, enlisted, finish_results, follow_statement, missed_increments
 from ._local_settings import LocalSettings
 from ._savepoints import Effect, Span, find_scope, record_effect
 from ._scope import Enclosing, current, find_watching_scope, warn_once
@@ -299,8 +299,9 @@ def get_rollback_checks(wrapper: Any) -> dict[object, Callable[[], None]]:
 
 
 def list_enclosing(own: object) -> Iterator[Enclosing]:
+    """A connection that commits has left its atomic(), so `own` is never among them."""
     for wrapper in connections.all(initialized_only=True) if settings.configured and is_blocking.get() else ():
-        if wrapper is own or wrapper.connection is None or all(atomic._from_testcase for atomic in wrapper.atomic_blocks):
+        if wrapper.connection is None or all(atomic._from_testcase for atomic in wrapper.atomic_blocks):
             continue
         # The servers' counts would include the data of a test, and except in PostgreSQL earlier transactions.
         is_exact = wrapper.vendor == "postgresql" and not wrapper.atomic_blocks[0]._from_testcase
@@ -335,6 +336,7 @@ def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
             usage.settings.forget()
     if all(outer._from_testcase for outer in wrapper.atomic_blocks):
         vars(wrapper)[HAS_WRITTEN] = False
+        missed_increments.pop(id(wrapper.connection), None)
     scope = find_scope()
     if atomic.durable and scope is not None and scope.is_joined and wrapper in blocks:
         scope.explain("atomic(durable=True) must commit at its end, which the work of a joined request cannot")

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterat
 
 from ._blocking import is_blocking, make_blocking, make_blocking_context, shield
 from ._call import ID_BYTES_MAX, Call, Request, make_scoped_key, parse_call, verify_signature
-from ._call_sites import early_loads, is_unfinished, note_entry
+from ._call_sites import compare_request, early_loads, is_unfinished, note_entry
 from ._database import ENDED, GUARD_TABLE, check_table_name
 from ._errors import Error, Refused
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
@@ -588,6 +588,7 @@ class AsyncGuard(BaseGuard):
             block.is_delivered = True
             uncommitted[source] = uncommitted.pop(None, self._is_strict)  # it replaces an earlier attempt
             async with block.run(note_commit, self._strict, handler) as verdict:
+                compare_request(call, verdict, request.target)
                 if handler is None and (outer is None or not outer.is_deliberate):
                     note_entry(call, verdict)
                 if verdict == "DUPLICATE":  # an earlier call has committed

@@ -27,6 +27,7 @@ from ._scope import current, get_handler_scope, is_incidental, warn_once
 from ._sql_text import calls_routine, has_writing_clause
 from ._unseen_writes import INCREMENT, WRITE, TableUsage, check_outside_rows
 
+CONNECTIONS_MAX = 1000
 CLIENT_ERRORS = range(2000, 3000)  # of MariaDB and MySQL
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
 MISSED = (
@@ -36,6 +37,8 @@ MISSED = (
 
 # By the id of the driver's connection, the transactions of blocks.
 enlisted: dict[int, "Local"] = {}
+# For the other connections: the tables in which an increment of the open transaction has failed or matched no row.
+missed_increments: dict[int, set[str]] = {}
 
 
 def find_markers(driver: object) -> Markers | None:
@@ -46,6 +49,16 @@ def find_overwrites(driver: object) -> Overwrites | None:
     return None if (local := enlisted.get(id(driver))) is None else local.overwrites
 
 
+def note_increment(driver: object, sql: object, has_written: bool | None) -> None:
+    if isinstance(sql, str) and (found := WRITE.match(sql.lstrip()[:200].lower())):
+        if found[0].startswith("update") and not has_written and INCREMENT.search(sql.lower().partition("where")[0]):
+            if len(missed_increments) >= CONNECTIONS_MAX:  # most have been closed
+                missed_increments.clear()
+            missed_increments.setdefault(id(driver), set()).add(found[1])
+        elif has_written and not found[0].startswith(("update", "delete")):  # the second half of an upsert
+            missed_increments.get(id(driver), set()).discard(found[1])
+
+
 def check_other_connection(driver: object, kind: str, name: object, sql: object, has_written: bool | None) -> None:
     """A framework has run `sql`.  Unless its connection is part of a block, it misses that block's writes.
 
@@ -53,6 +66,8 @@ def check_other_connection(driver: object, kind: str, name: object, sql: object,
     """
     is_other = id(driver) not in enlisted
     check_outside_rows(sql, has_written, is_other)
+    if is_other and (not has_written or missed_increments):
+        note_increment(driver, sql, has_written)
     if (scope := current.get()) is not None and scope.tables is not None and is_other:
         scope.tables.check_outside(f"{'postgresql' if kind == 'postgresql' else 'mysql'}:{name}")
     if has_written and is_other and (of_call := get_handler_scope()) and not is_incidental():

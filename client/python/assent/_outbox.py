@@ -21,17 +21,21 @@ from ._blocking import is_blocking, make_blocking, run
 from ._call import Call
 from ._database import Database, PostgreSql, list_classes
 from ._errors import Error, OutcomeUnknown
-from ._local import enlisted
+from ._local import enlisted, missed_increments
 from ._outbox_message import Message, create_message
 from ._outbox_prepared import Prepared, Preparer, requeue_all, submit_all
 from ._outbox_table import Denied, Sender, Table, read_table, stamp_rows
-from ._scope import check_sent_messages, log, warn_once
+from ._scope import check_sent_messages, current, install_framework_hooks, log, warn_once
 from ._transport import quote
 
 if TYPE_CHECKING:
     from ._client import AsyncClient, BaseClient, Client
 
 NO_TRANSACTION = "send() needs an open transaction, but the connection commits each statement by itself"
+MISSED = (
+    "an update has added to or subtracted from no row of {}, or has failed, but the message of its transaction is "
+    "sent: check its number of rows and raise an exception, or commit the transaction in assent.outside()"
+)
 TRACEPARENT = re.compile(r"00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}")
 TRACESTATE = re.compile(r"[ -~]{1,512}")
 # How long the cluster may take before the database's own record of the table is used.
@@ -63,10 +67,13 @@ class Pending:
     def has_last_step(self) -> bool:
         return bool(self.unstamped) or any(message.has_key for message in self.prepared[self._requeued :])
 
-    def check_enclosing(self, hooks: str, own: object) -> None:
+    def check_commit(self, hooks: str, own: object) -> None:
         """Call it before the commit.  The other transactions of a block's thread may be part of that block."""
         if (self.tables or self.prepared) and id(self.database.connection) not in enlisted:
             check_sent_messages(hooks, own)
+            for table in sorted(missed_increments.pop(id(self.database.connection), ())):
+                if (scope := current.get()) is None or not scope.is_deliberate:
+                    warn_once(MISSED.format(table))
 
     async def before_commit(self) -> None:
         """Call it after the transaction's last statement.  If it fails, roll back.  It may be repeated."""
@@ -121,6 +128,8 @@ class BaseOutbox:
         self._resource = resource
         self._preparer = Preparer(self._transport, resource)
         self._table: Table | None = None
+        with contextlib.suppress(ImportError):  # a send reports an unsupported version
+            install_framework_hooks()  # they must see the statements before the first send
         self._fallback_until = 0.0
         self._is_at_level_16 = False  # as far as it is known
         self._notify_at = 0.0

@@ -43,7 +43,7 @@ class Hooks:
         self._end("commit")
 
     async def _prepare(self) -> None:
-        self.pending.check_enclosing("._django_hooks", self._wrapper)
+        self.pending.check_commit("._django_hooks", self._wrapper)
         await self.pending.before_commit()
 
     def _abandon(self) -> None:

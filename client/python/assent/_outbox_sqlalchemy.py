@@ -103,7 +103,7 @@ def order_messages(connection: Connection, *xid: object) -> None:
     sent = take_pending(connection)
     for pending in sent:
         decide(pending)
-        pending.check_enclosing("._sqlalchemy_rollbacks", connection.get_transaction())
+        pending.check_commit("._sqlalchemy_rollbacks", connection.get_transaction())
     for pending in filter(Pending.has_last_step, sent):
         try:
             run_hook(pending, pending.before_commit())

@@ -16,7 +16,7 @@ from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
 from . import _sqlalchemy_overwrites  # noqa: F401  (for its listeners)
 from ._foreign import has_written, is_insert
 from ._handler import identify_caller
-from ._local import check_other_connection, enlisted, find_markers, finish_results, follow_statement
+from ._local import check_other_connection, enlisted, find_markers, finish_results, follow_statement, missed_increments
 from ._savepoints import Effect, Span, find_scope, record_effect
 from ._scope import Block, Enclosing, Scope, current, warn_once
 from ._sqlalchemy_hooks import (
@@ -291,6 +291,12 @@ def record_write(connection: Connection, cursor: Any, sql: str, parameters: obje
         record_effect(scope, Effect("write" if is_member else "foreign write", description, connection))
     elif not is_member:
         record_writer(connection.get_transaction())
+
+
+@event.listens_for(Engine, "begin")
+def forget_increments(connection: Connection) -> None:
+    if missed_increments:
+        missed_increments.pop(id(connection.connection.driver_connection), None)
 
 
 def check_results(connection: Connection, cursor: Any) -> None:
