@@ -22,6 +22,7 @@ import com.fasterxml.jackson.annotation.JsonIgnore;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.PropertyNamingStrategies;
 import com.sun.net.httpserver.HttpServer;
+import com.zaxxer.hikari.HikariDataSource;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.LockModeType;
@@ -36,6 +37,7 @@ import java.util.UUID;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.FutureTask;
 import java.util.function.Consumer;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterEach;
@@ -45,6 +47,7 @@ import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.annotation.Bean;
 import org.springframework.context.support.GenericApplicationContext;
 import org.springframework.core.NestedExceptionUtils;
 import org.springframework.core.SpringVersion;
@@ -75,6 +78,15 @@ class OutboxTest {
     private final List<String> received = new CopyOnWriteArrayList<>();
     private final String url = "http://127.0.0.1:" + receiver.getAddress().getPort();
     private final String key = UUID.randomUUID().toString();
+
+    static class OwnPool extends StarterTest.Bare {
+        @Bean
+        HikariDataSource dataSource() {
+            HikariDataSource pool = new HikariDataSource();
+            pool.setDataSource(World.plain(POSTGRESQL));
+            return pool;
+        }
+    }
 
     OutboxTest() throws IOException {
         receiver.createContext("/", exchange -> {
@@ -185,6 +197,29 @@ class OutboxTest {
                         assertThrows(Exception.class, ((Callable<?>) factory.getProxy())::call).getClass());
             }
             assertDelivered(1);
+        }
+    }
+
+    @ParameterizedTest
+    @CsvSource({"update account set balance = balance - 1 where id < 0, from no row", "select missing, caught an SQL error"})
+    void aMessageWhoseWorkIsMissingCanBeRefused(String sql, String reason) throws Exception {
+        try (ConfigurableApplicationContext context = StarterTest.start(OwnPool.class, "assent.nodes=" + World.NODES,
+                "assent.outbox-resource=bank-a", "assent.refused=empty-effects,caught-errors")) {
+            HikariDataSource pool = context.getBean(HikariDataSource.class);
+            PlatformTransactionManager manager = new JdbcTransactionManager(pool);
+            Outbox outbox = context.getBean(Outbox.class);
+            AssentException refusal = assertThrows(AssentException.class, () -> commit(manager, () -> {
+                outbox.send(url, key, -1);
+                new FutureTask<>(() -> new JdbcTemplate(pool).update(sql)).run();
+            }));
+            assertTrue(refusal.getMessage().contains(reason), refusal.getMessage());
+            commit(manager, () -> outbox.send(url, key, 1));
+            assertDelivered(1);
+            try (Connection connection = pool.getConnection()) {
+                Connection physical = connection.unwrap(Connection.class);
+                pool.evictConnection(connection);
+                World.await("the pool has closed the connection", physical::isClosed);
+            }
         }
     }
 

@@ -18,6 +18,7 @@ import java.io.IOException;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
+import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
@@ -39,7 +40,8 @@ import org.springframework.transaction.event.TransactionalEventListener;
 /** A consumer whose guard row and work would not commit together is reported, and a correct one is not. */
 class ConsumerTest {
     private static final String CREDIT = "update account set balance = balance + 1 where id = ?";
-    private static final String REFUSED = "assent.refused=checked-exceptions,empty-effects,listener-writes,shared-guards,locks";
+    private static final String REFUSED =
+            "assent.refused=checked-exceptions,empty-effects,listener-writes,shared-guards,locks,caught-errors";
 
     record Late(int account) {
     }
@@ -99,6 +101,20 @@ class ConsumerTest {
                 }
                 connection.commit();
             }
+        }
+
+        public void consumeOnEarlierConnection(int account) throws SQLException {
+            try (Connection earlier = jdbc.getDataSource().getConnection()) {
+                guard.consume("credits", createId(), (connection, call) -> {
+                    new JdbcTemplate(new SingleConnectionDataSource(earlier, true)).update(CREDIT, account);
+                    credit(account);
+                });
+            }
+        }
+
+        public void tryAt(String xid, String path, int account) throws SQLException {
+            guard.handle("POST", path, Map.of("Assent-Xid", xid, "Assent-Branch", "debit", "Assent-Op", "try")::get, null,
+                    (connection, call) -> credit(account));
         }
 
         public boolean consumeElsewhere(String id, Code effect) throws SQLException {
@@ -251,6 +267,26 @@ class ConsumerTest {
             assertEquals(refuses ? 0 : hasJta ? 1 : 2, readBalance(database, account));
         }
 
+        /** The first message makes the library watch the thread's connections, as a listener's container would. */
+        void checkLocalTransactions() {
+            int account = openAccount(database);
+            Code credit = () -> consumer.credit(account);
+            expectReport("work of " + Consumer.class.getName() + ".consumeOnEarlierConnection writes", () -> {
+                consumer.consume(createId(), credit, NOTHING);
+                consumer.consumeOnEarlierConnection(account);
+            });
+            assertEquals(refuses ? 1 : 3, readBalance(database, account));
+            String failure = database.equals(POSTGRESQL) ? "select missing"
+                    : "signal sqlstate '40001' set mysql_errno = 1213"; // as after a deadlock
+            expectReport("has caught an SQL error", () -> {
+                consumer.consume(createId(), credit, NOTHING);
+                deliverInOwn(createId(), () -> {
+                    credit.run();
+                    assertThrows(DataAccessException.class, () -> consumer.run(failure));
+                }, NOTHING);
+            });
+        }
+
         void checkCaughtError() {
             int account = openAccount(database);
             new Trial(consumer, database, false).expectReport("has failed", () -> consumer.consume(createId(), () -> {
@@ -274,6 +310,11 @@ class ConsumerTest {
             expectReport("give each a name of its own", () -> {
                 assertTrue(consumer.consume(id, () -> consumer.credit(account), NOTHING));
                 assertFalse(consumer.consumeElsewhere(id, () -> consumer.credit(account)));
+            });
+            expectReport("path or body differs", () -> {
+                for (String path : List.of("/alice", "/alice", "/bob")) {
+                    consumer.tryAt(id, path, account);
+                }
             });
             expectReport("one delivery enters", () -> consumer.consumeLines(createId(), account, openAccount(database)));
         }
@@ -314,6 +355,7 @@ class ConsumerTest {
             trial.checkOtherConnections(hasJta);
             if (!hasJta) {
                 trial.checkLateChange();
+                trial.checkLocalTransactions();
             }
         }
     }

@@ -25,6 +25,7 @@ import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.orm.jpa.persistenceunit.PersistenceManagedTypes;
@@ -98,6 +99,17 @@ class ListenerTest {
         } finally {
             second.destroy();
         }
+    }
+
+    @Test
+    void aLazyProxyLendsTheGuardsOwnConnection() {
+        int account = openAccount(POSTGRESQL);
+        try (ConfigurableApplicationContext context = start("assent.strict=all")) {
+            DataSource lazy = new LazyConnectionDataSourceProxy(context.getBean(DataSource.class));
+            assertEquals(List.of(), collectWarnings("assent.spring", "", () -> Guard.unsigned(lazy).consume("credits",
+                    UUID.randomUUID().toString(), (connection, call) -> new JdbcTemplate(lazy).update(CREDIT, account))));
+        }
+        assertEquals(1, readBalance(POSTGRESQL, account));
     }
 
     @Test

@@ -40,19 +40,25 @@ final class CallSites {
     private CallSites() {
     }
 
-    /** Call it after the guard rows have been written. {@code effect} may be null. Returns {@code verdict}. */
-    static Verdict noteEntry(Call call, Verdict verdict, Object effect) {
+    /**
+     * Call it after the guard rows have been written. Returns {@code verdict}.
+     *
+     * @param effect null in a transaction of the application
+     * @param requestHash that of an HTTP request's target and body, or 0
+     */
+    static Verdict noteEntry(Call call, Verdict verdict, Object effect, int requestHash) {
         boolean isDelivery = GuardEntry.isDelivery(call);
         List<StackFrame> frames = listCallers(isDelivery ? METHODS_MAX : 2);
         if (frames.isEmpty() || frames.get(0).getClassName().startsWith("assent.spring.steps.")) { // it has its own checks
             return verdict;
         }
         List<String> methods = frames.stream().map(GuardEntry::nameMethod).toList();
-        List<Object> values = new ArrayList<>();
+        List<Object> values = new ArrayList<>(List.of(requestHash));
         // The method may be a helper, so its caller, its object and the functions that it was given count too.
         String site = methods.get(0) + ":" + frames.get(0).getLineNumber() + (methods.size() > 1 ? " for " + methods.get(1) : "")
                 + (isDelivery && effect != null ? " with " + readFields(effect, values, true) : "");
-        GuardEntry entry = new GuardEntry(call, verdict == Verdict.RUN, methods, compare(call, verdict, site, values.hashCode()));
+        GuardEntry entry = new GuardEntry(call, verdict == Verdict.RUN, effect != null, methods,
+                compare(call, verdict, site, values.hashCode()));
         if (!LocalTransaction.passToStarter(entry) && entry.mistake() != null && WARNED.add(entry.mistake())) {
             LOG.log(Level.WARNING, "This may be a mistake: {0}", entry.mistake());
         }
@@ -104,6 +110,9 @@ final class CallSites {
             return "the guard skips the work at " + site + ", because " + String.join(" and ", first.sites) + " has handled the "
                     + (GuardEntry.isDelivery(call) ? "same message under the same name. If they do different work, give each a "
                             + "name of its own" : "same call. Do all work of a call in one effect");
+        } else if (!GuardEntry.isDelivery(call)) {
+            return first.valuesHash == valuesHash ? null : "the guard skips the " + call.op() + " at " + site + " as a "
+                    + "repetition, but its path or body differs from the first. Give each piece of work a branch name of its own";
         }
         // A redelivery brings a new string, and a test's repetition has the same values.
         return first.id != call.xid() || first.valuesHash == valuesHash ? null : "one delivery enters the guard at " + site

@@ -9,7 +9,9 @@ import java.sql.SQLException;
 import java.sql.SQLTimeoutException;
 import java.sql.Statement;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
+import java.util.Objects;
 import java.util.function.UnaryOperator;
 import java.util.regex.Pattern;
 import javax.sql.DataSource;
@@ -125,7 +127,7 @@ public final class Guard {
             return answerQuery(call);
         }
         try {
-            Verdict verdict = run(call, effect);
+            Verdict verdict = run(call, effect, Objects.hash(target, Arrays.hashCode(body)));
             if (verdict == Verdict.CONFLICT) {
                 LOG.log(Level.ERROR, "Branch {0} of {1} got both a confirm and a cancel", call.branch(), call.xid());
             }
@@ -151,7 +153,7 @@ public final class Guard {
                     + "@Transactional, pass DataSourceUtils.getConnection(dataSource)");
         }
         CallThreads.noteForeignCall();
-        return CallSites.noteEntry(call, new GuardRows(connection, call, call.scopedKey(), 0).enter(), null);
+        return CallSites.noteEntry(call, new GuardRows(connection, call, call.scopedKey(), 0).enter(), null, 0);
     }
 
     /**
@@ -214,19 +216,23 @@ public final class Guard {
     }
 
     Verdict run(Call call, Effect effect) throws SQLException {
+        return run(call, effect, 0);
+    }
+
+    private Verdict run(Call call, Effect effect, int requestHash) throws SQLException {
         OutboxParent outer = OutboxParent.get();
         try {
-            return runTransaction(call, effect);
+            return runTransaction(call, effect, requestHash);
         } finally {
             OutboxParent.restore(outer);
         }
     }
 
-    private Verdict runTransaction(Call call, Effect effect) throws SQLException {
+    private Verdict runTransaction(Call call, Effect effect, int requestHash) throws SQLException {
         return LocalTransaction.run(dataSource, (connection, fenced) -> {
             OutboxParent.enter(connection, call);
             GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);
-            Verdict verdict = CallSites.noteEntry(call, fenced ? rows.enter() : rows.enterUnfinished(), effect);
+            Verdict verdict = CallSites.noteEntry(call, fenced ? rows.enter() : rows.enterUnfinished(), effect, requestHash);
             if (verdict == Verdict.RUN) {
                 effect.apply(connection, call);
                 // If the effect swallows an error that ended the transaction, the commit would still succeed:

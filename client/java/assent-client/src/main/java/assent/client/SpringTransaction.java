@@ -4,6 +4,7 @@ import assent.client.internal.GuardBegin;
 import assent.client.internal.GuardEntry;
 import assent.client.internal.GuardScope;
 import assent.client.internal.HandlerWatch;
+import assent.client.internal.OwnSql;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
 import java.sql.Connection;
@@ -187,6 +188,7 @@ final class SpringTransaction {
         Connection connection = DataSourceUtils.doGetConnection(source);
         try {
             if (!jta) {
+                OwnSql.GUARD.run(connection::getMetaData); // a lazy proxy's later connection would seem to be a second one
                 GuardScope.open();
             }
             return work.run(connection, jta);

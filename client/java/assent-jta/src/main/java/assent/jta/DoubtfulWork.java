@@ -35,12 +35,14 @@ public enum DoubtfulWork {
     SCHEMAS,
     /** A step or a guarded action fails after it has sent a request that takes no part in its transaction. */
     SENT_REQUESTS,
-    /** A consumer, or a guarded action or try that no servlet handles, changes no row, or one of its increments none. */
+    /** A consumer or a guarded call outside a servlet changes no row, or an increment beside it or a message changes none. */
     EMPTY_EFFECTS,
     /** A consumer writes before or after the guard, or although the guard has skipped its message. */
     LISTENER_WRITES,
     /** The guard skips work because other code has handled the same call, or the same message under the same name. */
-    SHARED_GUARDS;
+    SHARED_GUARDS,
+    /** A local transaction with guard rows or a message commits although a caught error has rolled it back. */
+    CAUGHT_ERRORS;
 
     /** Not part of the API. Its name in a property. */
     public String formatName() {

@@ -4,6 +4,7 @@ import assent.jta.internal.Framework;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.LatestReads;
 import assent.jta.internal.RouteCheck;
+import assent.jta.internal.ServerWrites.Execution;
 import assent.jta.internal.StatementWatch;
 import assent.jta.internal.WriteRule;
 import java.lang.reflect.InvocationHandler;
@@ -13,12 +14,17 @@ import java.lang.reflect.Proxy;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
 
 /** A connection of one of the {@link ForeignPools}. */
 final class ForeignConnection implements InvocationHandler, WriteRule {
+    private static final Map<List<Class<?>>, Class<?>[]> INTERFACES = new ConcurrentHashMap<>();
+
     private final Connection target;
     private final ForeignPools pools;
     private final String name;
@@ -39,12 +45,18 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         return (Connection) createProxy(target, Framework.Tracked.class, new ForeignConnection(target, pools, name, outside));
     }
 
+    /** The pool's own connection, if this is a proxy of one. */
+    static Object findTarget(Object connection) {
+        return connection != null && Proxy.isProxyClass(connection.getClass())
+                && Proxy.getInvocationHandler(connection) instanceof ForeignConnection own ? own.target : connection;
+    }
+
     /** The application may cast it to an interface of the driver. */
     private static Object createProxy(Object target, Class<?> type, InvocationHandler handler) {
         ClassLoader loader = ForeignConnection.class.getClassLoader();
-        return Proxy.newProxyInstance(loader, Stream.concat(Stream.of(type), ClassUtils.getAllInterfacesForClassAsSet(
-                target.getClass(), loader).stream().filter(each -> Modifier.isPublic(each.getModifiers())))
-                .distinct().toArray(Class<?>[]::new), handler);
+        return Proxy.newProxyInstance(loader, INTERFACES.computeIfAbsent(List.of(target.getClass(), type), same -> Stream.concat(
+                Stream.of(type), ClassUtils.getAllInterfacesForClassAsSet(target.getClass(), loader).stream()
+                        .filter(each -> Modifier.isPublic(each.getModifiers()))).distinct().toArray(Class<?>[]::new)), handler);
     }
 
     @Override
@@ -93,12 +105,12 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
     private Object execute(StatementWatch watch, Statement statement, Method method, Object[] args, String prepared)
             throws Throwable {
         String sql = Jdbc.findSql(prepared, args);
-        if (!outside && TransactionSynchronizationManager.isSynchronizationActive()) {
-            LocalScope.find().noteOwnStatement();
-        }
+        LocalScope scope = !outside && TransactionSynchronizationManager.isSynchronizationActive() ? LocalScope.find() : null;
         pools.unguardedWrites().noteConnection(outside ? null : this);
-        return watch.execute(outside && pools.isInScope() ? this : null, null, method, sql, () -> watch.execute(
-                pools.workerWrites().findRule(), null, method, sql, () -> Jdbc.forward(statement, method, args)));
+        Execution checked = () -> watch.execute(outside && pools.isInScope() ? this : null, null, method, sql,
+                () -> watch.execute(pools.workerWrites().findRule(), null, method, sql,
+                        () -> Jdbc.forward(statement, method, args)));
+        return scope == null ? checked.run() : scope.runOwnStatement(statement, target, sql, checked);
     }
 
     @Override

@@ -1,6 +1,7 @@
 package assent.spring;
 
 import assent.client.AssentClient;
+import assent.client.internal.CallThreads;
 import assent.client.internal.GuardScope;
 import assent.jta.AssentJta;
 import assent.jta.internal.EscapeLog;
@@ -40,6 +41,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     private final UnguardedWrites unguardedWrites;
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
     private final Set<String> warnedOfQuery = ConcurrentHashMap.newKeySet();
+    private volatile boolean hasOutbox;
     /** Null without JTA. */
     private volatile AssentJta jta;
     /** Null until the application has started. */
@@ -90,6 +92,9 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     @Override
     public Object postProcessAfterInitialization(Object bean, String name) {
         unguardedWrites.noteBean(bean);
+        if (bean instanceof Outbox) {
+            hasOutbox = true;
+        }
         if (!(bean instanceof DataSource source) || Routes.isPool(source) || bean instanceof DelegatingDataSource
                 || properties.outsideDatasources().contains(name)) {
             return bean;
@@ -120,6 +125,9 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
             if (jta != null && call.getMethod().getName().equals("getConnection")) {
                 jta.checkCaller();
             }
+            if (call.getMethod().getName().equals("evictConnection")) { // HikariCP ignores a connection of another class
+                call.getArguments()[0] = ForeignConnection.findTarget(call.getArguments()[0]);
+            }
             Object result = call.proceed();
             if (!(result instanceof Connection connection) || !call.getMethod().getName().equals("getConnection")) {
                 return result;
@@ -144,7 +152,10 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         boolean outside = TransactionSynchronizationManager.isSynchronizationActive()
                 && (isInJta() || GuardScope.isOpen() && !isGeneratingId());
         boolean hasLocalManager = jta != null && jta.framework() instanceof SpringFramework spring && spring.hasLocalManager();
-        if (!outside && !hasLocalManager && !workerWrites.watchesThread() && !unguardedWrites.watchesThread()
+        // No program has a reason to cast a connection of HikariCP to its class, unlike that of a driver.
+        boolean mayHaveMessages = connection.getClass().getName().startsWith("com.zaxxer.hikari.")
+                && (hasOutbox || CallThreads.isListener());
+        if (!outside && !hasLocalManager && !mayHaveMessages && !workerWrites.watchesThread() && !unguardedWrites.watchesThread()
                 || connection.isWrapperFor(Framework.Tracked.class)) {
             return connection;
         }

@@ -1,9 +1,7 @@
 package assent.spring;
 
-import assent.client.internal.CallThreads;
 import assent.client.internal.GuardBegin;
 import assent.client.internal.GuardEntry;
-import assent.client.internal.GuardScope;
 import assent.client.internal.HandlerWatch;
 import assent.client.internal.OwnSql;
 import assent.jta.DoubtfulWork;
@@ -62,6 +60,8 @@ final class GuardedWork {
         private final Set<Object> unlockedLoads = HAS_ENTITIES ? lostUpdates.beginEffect() : null;
         private final Object connection = thread.guardConnection;
         private final String method;
+        /** Then a rule for effects applies while it is suspended, which {@code assent.strict=all} enforces. */
+        private final boolean isEffect;
         /** Whether it should change a row, and would be seen to. */
         private final boolean expectsWrite;
         private boolean hasWritten;
@@ -71,8 +71,9 @@ final class GuardedWork {
         private boolean hasCommitted;
         private boolean watchesCallbacks;
 
-        Work(String method, boolean expectsWrite) {
-            this.method = method;
+        Work(GuardEntry entry, boolean expectsWrite) {
+            this.method = entry.methods().get(0);
+            this.isEffect = entry.isEffect();
             this.expectsWrite = expectsWrite;
         }
 
@@ -81,12 +82,12 @@ final class GuardedWork {
                     && TransactionSynchronizationManager.getSynchronizations().contains(this);
         }
 
-        /** Within an effect, {@link GuardScope} has stricter rules for the same writes. */
         WriteRule findRule(Object used) {
-            boolean isSeparate = !hasCommitted && (isSuspended || used != null && used != connection);
-            return !isSeparate || GuardScope.isOpen() || ForeignPools.isGeneratingId() ? this : createRule.apply("the work of "
-                    + method + " writes through another connection than its guard rows, as with REQUIRES_NEW or a second "
-                    + "DataSource. That write stays after a failure, and a retry repeats it");
+            boolean isSeparate = !hasCommitted && (isSuspended ? !isEffect : used != null && used != connection);
+            return !isSeparate || ForeignPools.isGeneratingId() ? this : createRule.apply("the work of "
+                    + method + " writes through another connection than its guard rows, as with REQUIRES_NEW, a second "
+                    + "DataSource or a connection that precedes the guard. That write stays after a failure, and a retry "
+                    + "repeats it");
         }
 
         @Override
@@ -117,6 +118,7 @@ final class GuardedWork {
                         + "its guard row after a checked exception, so a repetition skips the work that is missing. Add "
                         + "rollbackFor or noRollbackFor to its @Transactional");
             }
+            LocalScope.find().checkErrors(doubts, "the guarded work of " + method);
             if (HAS_ENTITIES) {
                 lostUpdates.checkUnits();
             }
@@ -219,7 +221,7 @@ final class GuardedWork {
             thread.isInPlainTransaction = entry.runs() && !hasEnd;
         }
         if (entry.runs() && hasEnd && (thread.open == null || !thread.open.isCurrent())) {
-            thread.open = new Work(entry.methods().get(0), isWatched && entry.call().op().matches("action|try"));
+            thread.open = new Work(entry, isWatched && entry.call().op().matches("action|try"));
             TransactionSynchronizationManager.registerSynchronization(thread.open);
         }
     }
@@ -227,8 +229,7 @@ final class GuardedWork {
     /** {@link LostUpdates} needs that too, or its comparison would read a snapshot instead of locking the row. */
     boolean watchesThread() {
         ThreadState thread = threads.get();
-        return GuardBegin.isRunning() || OwnSql.find() == OwnSql.GUARD || thread.findOpen() != null || thread.checksLeft > 0
-                || CallThreads.isListener();
+        return GuardBegin.isRunning() || OwnSql.find() == OwnSql.GUARD || thread.findOpen() != null || thread.checksLeft > 0;
     }
 
     void noteConnection(Object connection) {

@@ -1,12 +1,29 @@
 package assent.spring;
 
+import assent.client.internal.OwnSql;
+import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.EscapeLog;
+import assent.jta.internal.Jdbc;
+import assent.jta.internal.MissedIncrements;
+import assent.jta.internal.ServerWrites.Execution;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.sql.Statement;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** What has happened within a transaction of a manager other than assent's. */
 final class LocalScope implements TransactionSynchronization {
+    private static final int MYSQL_DEADLOCK = 1213;
+    private static final String POSTGRESQL_ABORTED = "25P02";
+
+    private final MissedIncrements increments = new MissedIncrements();
     private boolean usedOwnDatabase;
+    private boolean hasWritten;
+    private boolean hasLostWrites;
+    /** That of the latest statement that has failed. */
+    private Connection failed;
     private EscapeLog log;
     private String escape;
 
@@ -25,8 +42,42 @@ final class LocalScope implements TransactionSynchronization {
         return scope;
     }
 
-    void noteOwnStatement() {
+    Object runOwnStatement(Statement statement, Connection connection, String sql, Execution execution) throws Throwable {
         usedOwnDatabase = true;
+        try {
+            Object result = execution.run();
+            hasWritten = hasWritten || Jdbc.seemsToWrite(sql, result);
+            if (OwnSql.find() == null) {
+                increments.noteResult(sql, Boolean.FALSE.equals(result) ? (Object) statement.getUpdateCount() : result);
+            }
+            return result;
+        } catch (SQLException e) {
+            failed = connection;
+            hasLostWrites |= hasWritten && e.getErrorCode() == MYSQL_DEADLOCK;
+            throw e;
+        }
+    }
+
+    /** Call it before the commit of a message, which announces the transaction's work. */
+    void checkIncrements(DoubtPolicy doubts) {
+        increments.report(doubts, DoubtfulWork.EMPTY_EFFECTS);
+    }
+
+    /** Call it before the commit, which succeeds although an error has ended the transaction. */
+    void checkErrors(DoubtPolicy doubts, String work) {
+        if (hasLostWrites || failed != null && isAborted(failed)) {
+            doubts.report(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.IF_LISTED, work + " has caught an SQL error that has "
+                    + "rolled back its earlier writes, but its commit reports success. Let that exception pass");
+        }
+    }
+
+    /** A rollback to a savepoint may have revived a transaction of PostgreSQL. */
+    private static boolean isAborted(Connection connection) {
+        try (Statement statement = connection.createStatement()) {
+            return !statement.execute("select 1");
+        } catch (SQLException e) {
+            return POSTGRESQL_ABORTED.equals(e.getSQLState());
+        }
     }
 
     boolean hasUsedOwnDatabase() {

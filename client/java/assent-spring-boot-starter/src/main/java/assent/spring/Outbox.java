@@ -207,6 +207,8 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
                 doubts.report(DoubtfulWork.CHECKED_EXCEPTIONS, DoubtPolicy.Refusal.IF_LISTED, failed + " has thrown a checked "
                         + "exception, but Spring commits its messages. Add rollbackFor or noRollbackFor to its @Transactional");
             }
+            LocalScope.find().checkErrors(doubts, "a transaction with a message");
+            LocalScope.find().checkIncrements(doubts);
             if (locks != null) {
                 locks.collectEntries();
             }

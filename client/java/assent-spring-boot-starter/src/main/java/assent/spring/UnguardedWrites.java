@@ -56,7 +56,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         guardedWork.noteEntry(entry);
     }
 
-    /** The thread's next statement runs on this connection, which is no part of a JTA transaction or of a known effect. */
+    /** The thread's next statement runs on this connection, or on one that is known to be outside if it is null. */
     void noteConnection(Object connection) {
         guardedWork.noteConnection(connection);
     }
@@ -71,7 +71,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
     /** The rule for a statement of this thread, or null. */
     WriteRule findRule() {
-        WriteRule ofListener = guardedWork.findRule();
+        WriteRule ofWork = guardedWork.findRule();
         if (OwnSql.find() == OwnSql.GUARD) {
             return null;
         } else if (GuardScope.isSuspended()) {
@@ -79,7 +79,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                     + "with REQUIRES_NEW. That write stays after a failure, and a retry repeats it. Write it in the same "
                     + "transaction", Refusal.BY_ALL, null);
         }
-        return HandlerWatch.CURRENT.get() instanceof Handler handler ? handler.findRule() : ofListener;
+        return HandlerWatch.CURRENT.get() instanceof Handler handler ? handler.findRule(ofWork) : ofWork;
     }
 
     private final class SeparateWrite implements WriteRule {
@@ -147,13 +147,13 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             this.refusal = hasRoute ? Refusal.BY_ALL : Refusal.IF_LISTED;
         }
 
-        WriteRule findRule() {
+        WriteRule findRule(WriteRule ofWork) {
             hasRun = true;
             isAsking = false;
             if (openGuards == 0 && (hasLeftGuard || earlyWriters.contains(name))) {
                 return new SeparateWrite(DoubtfulWork.SEPARATE_WRITES, explainOutsideWrite(), refusal, this);
             }
-            return hasWritten && openGuards == 0 ? null : this;
+            return openGuards > 0 && ofWork instanceof SeparateWrite ? ofWork : hasWritten && openGuards == 0 ? null : this;
         }
 
         private String explainOutsideWrite() {
@@ -230,7 +230,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             if (canChange && doubts.refuses(DoubtfulWork.FAILED_REQUESTS, Refusal.IF_LISTED)) {
                 return guardStatus;
             }
-            doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.IF_LISTED, reason);
+            doubts.warn(DoubtfulWork.FAILED_REQUESTS, canChange ? Refusal.IF_LISTED : Refusal.NEVER, reason);
             return status;
         }
 
