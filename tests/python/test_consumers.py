@@ -6,6 +6,7 @@ import secrets
 import httpx
 import pytest
 import stacks
+from django.db import transaction
 from stacks import enter, expect_report
 from test_guard import make_request
 
@@ -202,6 +203,34 @@ def test_a_request_of_a_failed_block_is_reported(run_consumer, caplog):
                         raise KeyError
 
     assert run_consumer(test) == 1
+
+
+@DJANGO
+def test_a_savepoint_that_undoes_part_of_the_work_is_reported(run_consumer, caplog):
+    async def test(layer, guard, account):
+        with expect_report("logged", "has undone part", caplog):
+            async with consume(guard, layer, account):
+                await layer.add(account, 1)
+                with contextlib.suppress(KeyError), transaction.atomic("bank"):
+                    await layer.add(account, 10)
+                    raise KeyError
+
+    assert run_consumer(test) == 1
+
+
+@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "psycopg", "postgresql")], ids=str)
+def test_a_change_of_a_detached_object_is_reported(run_consumer, caplog):
+    async def test(layer, guard, account):
+        for method in "add", "merge", "":
+            row = layer.handle.get(stacks.Account, account)
+            layer.handle.close()
+            with expect_report("" if method else "logged", "belongs to no session", caplog):
+                async with consume(guard, layer, secrets.token_hex(8)):
+                    row.balance += 1
+                    if method:
+                        getattr(layer.handle, method)(row)
+
+    assert run_consumer(test) == 2
 
 
 @DJANGO

@@ -165,7 +165,14 @@ def test_a_message_beside_an_increment_of_no_row_is_reported(run, caplog):
                     for sql in statements:
                         await sender.layer.execute(sql)
                     await sender.send("paid")
-        assert await sender.list_outcomes() == ["COMMITTED"] * 3
+        with stacks.expect_report("", "subtracted from no row", caplog):
+            async with sender.begin():
+                with contextlib.suppress(KeyError):
+                    async with sender.nest():
+                        await sender.layer.execute(debit + " and false")
+                        raise KeyError
+                await sender.send("the other items")
+        assert await sender.list_outcomes() == ["COMMITTED"] * 4
 
     run(test)
 

@@ -24,7 +24,8 @@ CALLS_MAX = 4096
 SITES_MAX = 8
 VARIABLES_MAX = 16
 STANDARD_LIBRARY = sysconfig.get_path("stdlib")
-COUNTER = re.compile(r"^_$|attempt|retr|tries")  # the variable of a loop that repeats the same work
+# The variables of a loop that repeats the same work, or that stands for a broker in a test.
+COUNTER = re.compile(r"^[_ij]$|attempt|retr|tries|(?<!ac)count|handled|processed|tag$|offset")
 GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 OTHER_SITE = "the guard skips the block at {}, because {} has handled the same {}"
 SAME_NAME = "message under the same name: if they do different work, give each a name of its own"

@@ -86,6 +86,10 @@ NO_ROW = (
     "the queries of a step, action or try have changed no row, but it counts as done, and a rollback will compensate "
     "it: check their results, and raise an exception to decline"
 )
+PARTLY_UNDONE = (
+    "a savepoint has undone part of a guarded block, but a repetition skips all of it: let the exception leave the "
+    "block, or make an attempt that may fail in assent.outside()"
+)
 SENT_REQUEST = (
     "a guarded block has sent a request to {} and then failed.  Nothing undoes that request, and a repetition sends it "
     "again: use the outbox or a branch of its own, or send an idempotent request in assent.outside()"
@@ -302,6 +306,8 @@ class GuardedBlock:
         """Return what reports them.  Call it before the guard's own writes."""
         local = self._local
         if has_work(scope) or local.driver_writes:
+            if not scope.has_declared_work and any(one.kind == "write" and one.is_undone for one in scope.effects[-1]):
+                return functools.partial(warn_once, PARTLY_UNDONE)
             return local.report_missed_rows if local.missed_tables else None
         if scope.has_declared_work or local.before_commit:
             return None

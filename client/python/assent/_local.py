@@ -50,8 +50,12 @@ def find_overwrites(driver: object) -> Overwrites | None:
 
 
 def note_increment(driver: object, sql: object, has_written: bool | None) -> None:
-    if isinstance(sql, str) and (found := WRITE.match(sql.lstrip()[:200].lower())):
-        if found[0].startswith("update") and not has_written and INCREMENT.search(sql.lower().partition("where")[0]):
+    text = sql.lstrip()[:200].lower() if isinstance(sql, str) else ""
+    if text.startswith("rollback to"):  # the application has noticed it
+        missed_increments.pop(id(driver), None)
+    elif found := WRITE.match(text):
+        is_missed = found[0].startswith("update") and not has_written
+        if is_missed and INCREMENT.search(str(sql).lower().partition("where")[0]):
             if len(missed_increments) >= CONNECTIONS_MAX:  # most have been closed
                 missed_increments.clear()
             missed_increments.setdefault(id(driver), set()).add(found[1])

@@ -50,6 +50,25 @@ def listen_to_changes(listener: Callable[[Session], None]) -> None:
     wrap(Session, "_delete_impl", lambda session: session)
 
 
+def listen_to_detached(on_change: Callable[[Any], None], on_merge: Callable[[Any], None]) -> None:
+    """Both get the state of an object.  No event reports a change of any attribute, or a merge."""
+    modify, merge = InstanceState._modified_event, Session._merge
+
+    @functools.wraps(modify)
+    def note_change(state: Any, /, *args: Any, **options: Any) -> None:
+        modify(state, *args, **options)
+        if state.session_id is None and state.key is not None:
+            on_change(state)
+
+    @functools.wraps(merge)
+    def note_merge(session: Session, state: Any, /, *args: Any, **options: Any) -> Any:
+        on_merge(state)
+        return merge(session, state, *args, **options)
+
+    InstanceState._modified_event = note_change  # type: ignore[method-assign,assignment]
+    Session._merge = note_merge  # type: ignore[method-assign,assignment]
+
+
 def listen_to_closing(listener: Callable[[Connection, Any], None]) -> None:
     """No event precedes the closing of a cursor, whose errors SQLAlchemy only logs."""
     original = Connection._safe_close_cursor
@@ -171,6 +190,7 @@ def check_methods() -> None:
         (Connection, "_get_required_transaction", 1),
     ):
         inspect.signature(getattr(owner, name)).bind(*[None] * count)
+    inspect.signature(Session._merge).bind_partial(None, state=None)
     inspect.getattr_static(sqlalchemy.NestedTransaction, "_savepoint")
     count_connections(QueuePool(cast(Any, object)))
     for name in {"_dbapi_connection", "_execution_options"} - set(Connection.__init__.__code__.co_names):

@@ -26,12 +26,16 @@ from ._sqlalchemy_hooks import (
     is_autocommit,
 )
 from ._sqlalchemy_hooks import find_watch as find_connection_watch
-from ._sqlalchemy_internals import listen_to_changes, listen_to_closing, renew_savepoint
+from ._sqlalchemy_internals import listen_to_changes, listen_to_closing, listen_to_detached, renew_savepoint
 
 WATCH = "_assent_watch"  # of a SessionTransaction
 WRITERS_MAX = 8
 CLOSED = "a session was closed with changes that it had not committed: call commit(), or rollback() to discard them"
 LATE = "a task has changed a session after its block had ended, and nothing has committed that: await it in the block"
+DETACHED = (
+    "a block has changed a {} that belongs to no session, so nothing writes that change: load it with the block's "
+    "session, or change it for display in assent.outside()"
+)
 UNCOMMITTED = (
     "a session that is not part of the block has uncommitted changes at its end: join it, or declare a deliberate "
     "write by beginning it in assent.outside()"
@@ -195,7 +199,24 @@ def note_change(session: Session, *instance: object) -> None:
         watch.span = Span([], "")  # its rollback may be that of a whole branch
 
 
+def watch_detached(state: Any) -> None:
+    """It belongs to no session, so nothing writes its change unless it is added or merged."""
+
+    def check(block: Block) -> None:
+        if not block.has_failed and state.detached and state.modified:
+            warn_once(DETACHED.format(state.class_.__name__))
+
+    if isinstance(scope := current.get(), Block) and scope.is_open:
+        scope.final_checks[state] = functools.partial(check, scope)
+
+
+def forget_detached(state: Any) -> None:
+    if isinstance(scope := current.get(), Block):
+        scope.final_checks.pop(state, None)
+
+
 listen_to_changes(note_change)
+listen_to_detached(watch_detached, forget_detached)
 
 
 @event.listens_for(Session, "before_flush")
