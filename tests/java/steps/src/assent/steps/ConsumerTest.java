@@ -17,6 +17,7 @@ import jakarta.persistence.PersistenceContext;
 import java.io.IOException;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.sql.Savepoint;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -41,7 +42,7 @@ import org.springframework.transaction.event.TransactionalEventListener;
 class ConsumerTest {
     private static final String CREDIT = "update account set balance = balance + 1 where id = ?";
     private static final String REFUSED =
-            "assent.refused=checked-exceptions,empty-effects,listener-writes,shared-guards,locks,caught-errors";
+            "assent.refused=checked-exceptions,empty-effects,listener-writes,shared-guards,locks,caught-errors,cleared-entities";
 
     record Late(int account) {
     }
@@ -74,6 +75,25 @@ class ConsumerTest {
 
         public void run(String sql) {
             jdbc.update(sql);
+        }
+
+        @Transactional
+        public void creditAndClear(int account, String way) {
+            Shop.Account entity = entities.find(Shop.Account.class, account);
+            entity.balance++;
+            if (way.equals("flush")) {
+                entities.flush();
+            } else if (way.equals("detach")) {
+                entities.detach(entity);
+            }
+            entities.clear();
+        }
+
+        public void undo(Code work) throws Exception {
+            Connection connection = DataSourceUtils.getConnection(jdbc.getDataSource());
+            Savepoint savepoint = connection.setSavepoint();
+            work.run();
+            connection.rollback(savepoint);
         }
 
         public void publish(Object event) {
@@ -276,6 +296,10 @@ class ConsumerTest {
                 consumer.consumeOnEarlierConnection(account);
             });
             assertEquals(refuses ? 1 : 3, readBalance(database, account));
+            new Trial(consumer, database, false).expectReport("a savepoint has undone", () -> consumer.consume(createId(), () -> {
+                credit.run();
+                consumer.undo(credit);
+            }, NOTHING));
             String failure = database.equals(POSTGRESQL) ? "select missing"
                     : "signal sqlstate '40001' set mysql_errno = 1213"; // as after a deadlock
             expectReport("has caught an SQL error", () -> {
@@ -285,6 +309,13 @@ class ConsumerTest {
                     assertThrows(DataAccessException.class, () -> consumer.run(failure));
                 }, NOTHING);
             });
+        }
+
+        void checkClearedEntity() {
+            int account = openAccount(database);
+            expectSilence(account, 1, () -> consumer.creditAndClear(account, "flush"));
+            expectSilence(account, 1, () -> consumer.creditAndClear(account, "detach"));
+            expectReport("has dropped the change", () -> consumer.creditAndClear(account, ""));
         }
 
         void checkCaughtError() {
@@ -347,6 +378,7 @@ class ConsumerTest {
             trial.checkEmptyEffects();
             trial.checkOutsideWrites();
             trial.checkSharedName();
+            trial.checkClearedEntity();
             if (database.equals(POSTGRESQL)) { // MariaDB's snapshot isolation refuses it by itself
                 trial.checkLostUpdate();
             } else {

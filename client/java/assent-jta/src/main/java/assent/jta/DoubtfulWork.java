@@ -42,7 +42,9 @@ public enum DoubtfulWork {
     /** The guard skips work because other code has handled the same call, or the same message under the same name. */
     SHARED_GUARDS,
     /** A local transaction with guard rows or a message commits although a caught error has rolled it back. */
-    CAUGHT_ERRORS;
+    CAUGHT_ERRORS,
+    /** A transaction commits after {@code EntityManager.clear()} has dropped the change of an entity. */
+    CLEARED_ENTITIES;
 
     /** Not part of the API. Its name in a property. */
     public String formatName() {

@@ -79,6 +79,9 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
             }
         }
         jta = beans.getBeanProvider(AssentJta.class).getIfUnique();
+        if (jta != null || hasOutbox) {
+            unguardedWrites.watchEntities();
+        }
         beans.getBeanProvider(AssentClient.class).stream().findFirst().ifPresent(client -> escapes = new EscapeLog(client));
     }
 

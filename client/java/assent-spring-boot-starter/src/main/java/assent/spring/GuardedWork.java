@@ -119,6 +119,7 @@ final class GuardedWork {
                         + "rollbackFor or noRollbackFor to its @Transactional");
             }
             LocalScope.find().checkErrors(doubts, "the guarded work of " + method);
+            LocalScope.find().checkSavepoints(doubts, method);
             if (HAS_ENTITIES) {
                 lostUpdates.checkUnits();
             }
@@ -190,6 +191,12 @@ final class GuardedWork {
     void noteBean(Object bean) {
         if (HAS_ENTITIES) {
             lostUpdates.noteBean(bean);
+        }
+    }
+
+    void watchEntities() {
+        if (HAS_ENTITIES) {
+            lostUpdates.start();
         }
     }
 

@@ -18,10 +18,13 @@ final class LocalScope implements TransactionSynchronization {
     private static final int MYSQL_DEADLOCK = 1213;
     private static final String POSTGRESQL_ABORTED = "25P02";
 
-    private final MissedIncrements increments = new MissedIncrements();
+    private MissedIncrements increments = new MissedIncrements();
     private boolean usedOwnDatabase;
     private boolean hasWritten;
     private boolean hasLostWrites;
+    /** Whether a savepoint has been set since the guard's latest statement, and whether one like that has rolled back. */
+    private boolean hasInnerSavepoint;
+    private boolean hasUndoneWork;
     /** That of the latest statement that has failed. */
     private Connection failed;
     private EscapeLog log;
@@ -44,6 +47,7 @@ final class LocalScope implements TransactionSynchronization {
 
     Object runOwnStatement(Statement statement, Connection connection, String sql, Execution execution) throws Throwable {
         usedOwnDatabase = true;
+        hasInnerSavepoint &= OwnSql.find() != OwnSql.GUARD;
         try {
             Object result = execution.run();
             hasWritten = hasWritten || Jdbc.seemsToWrite(sql, result);
@@ -55,6 +59,24 @@ final class LocalScope implements TransactionSynchronization {
             failed = connection;
             hasLostWrites |= hasWritten && e.getErrorCode() == MYSQL_DEADLOCK;
             throw e;
+        }
+    }
+
+    void noteSavepoint(boolean isRollback) {
+        if (isRollback) {
+            hasUndoneWork |= hasInnerSavepoint;
+            increments = new MissedIncrements();
+        } else {
+            hasInnerSavepoint = true;
+        }
+    }
+
+    /** Call it before the commit of guard rows. The work within a savepoint may be optional. */
+    void checkSavepoints(DoubtPolicy doubts, String method) {
+        if (hasUndoneWork) {
+            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, "a savepoint has undone part of the guarded work "
+                    + "of " + method + ", but a repetition skips all of it. Let the exception pass, or set the savepoint before "
+                    + "the guard");
         }
     }
 

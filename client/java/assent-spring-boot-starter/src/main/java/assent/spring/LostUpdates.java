@@ -11,6 +11,7 @@ import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Set;
 import java.util.function.Supplier;
+import org.springframework.orm.jpa.AbstractEntityManagerFactoryBean;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
 
 /**
@@ -24,16 +25,24 @@ final class LostUpdates {
     private final List<EntityManagerFactory> newUnits = new ArrayList<>();
     private final Set<Object> watchedUnits = createIdentitySet();
     private volatile boolean hasNewUnits;
+    private boolean hasLateUnit;
 
     LostUpdates(DoubtPolicy doubts, Supplier<Set<Object>> unlockedLoads) {
         this.unlockedLoads = unlockedLoads;
         this.doubts = doubts;
     }
 
-    /** A persistence unit may still be starting in the background, so only the next effect adds the listener. */
     synchronized void noteBean(Object bean) {
+        hasLateUnit |= bean instanceof AbstractEntityManagerFactoryBean factory && factory.getBootstrapExecutor() != null;
         if (bean instanceof EntityManagerFactory unit) {
             hasNewUnits = newUnits.add(unit);
+        }
+    }
+
+    /** If a persistence unit may still be starting in the background, only the next effect adds the listeners. */
+    synchronized void start() {
+        if (!hasLateUnit) {
+            addListeners();
         }
     }
 
@@ -60,7 +69,8 @@ final class LostUpdates {
     private synchronized void addListeners() {
         for (EntityManagerFactory unit : newUnits) {
             if (watchedUnits.add(unit instanceof EntityManagerFactoryInfo info ? info.getNativeEntityManagerFactory() : unit)) {
-                StaleEntities.installForGuard(unit, unlockedLoads, this::report);
+                StaleEntities.installForGuard(unit, unlockedLoads, this::report)
+                        .ifPresent(events -> ClearedEntities.install(events, doubts));
             }
         }
         newUnits.clear();

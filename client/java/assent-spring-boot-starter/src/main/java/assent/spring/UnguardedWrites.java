@@ -65,6 +65,11 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         guardedWork.noteBean(bean);
     }
 
+    /** Otherwise that begins with the first guarded call. */
+    void watchEntities() {
+        guardedWork.watchEntities();
+    }
+
     boolean watchesThread() {
         return HandlerWatch.CURRENT.get() != HandlerWatch.NONE || GuardScope.isSuspended() || guardedWork.watchesThread();
     }

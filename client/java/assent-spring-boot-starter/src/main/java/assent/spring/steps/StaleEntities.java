@@ -15,6 +15,7 @@ import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
+import org.hibernate.event.service.spi.EventListenerRegistry;
 import org.hibernate.event.spi.EventType;
 import org.hibernate.event.spi.PostLoadEvent;
 import org.hibernate.event.spi.PreUpdateEvent;
@@ -72,9 +73,10 @@ public final class StaleEntities {
      * Finds the lost updates of the guard's effects, and passes each field to {@code report}.
      *
      * @param unlockedLoads the entities that were loaded before the thread's effect or without a lock; null outside an effect
+     * @return the unit's listeners, if it is one of Hibernate
      */
-    public static void installForGuard(EntityManagerFactory factory, Supplier<Set<Object>> unlockedLoads,
-            Consumer<String> report) {
+    public static Optional<EventListenerRegistry> installForGuard(EntityManagerFactory factory,
+            Supplier<Set<Object>> unlockedLoads, Consumer<String> report) {
         StoredRows rows = new StoredRows();
         PreUpdateEventListener listener = event -> {
             EntityPersister persister = event.getPersister();
@@ -92,6 +94,7 @@ public final class StaleEntities {
             events.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(listener);
             events.getEventListenerGroup(EventType.POST_LOAD).appendListener(event -> noteLoad(event, unlockedLoads.get()));
         });
+        return StoredRows.findListeners(factory);
     }
 
     private static void noteLoad(PostLoadEvent event, Set<Object> unlockedLoads) {

@@ -1,0 +1,103 @@
+package assent.spring;
+
+import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy;
+import java.util.IdentityHashMap;
+import java.util.Map;
+import java.util.stream.IntStream;
+import org.hibernate.FlushMode;
+import org.hibernate.engine.spi.EntityEntry;
+import org.hibernate.engine.spi.SessionImplementor;
+import org.hibernate.engine.spi.Status;
+import org.hibernate.event.service.spi.EventListenerRegistry;
+import org.hibernate.event.spi.EventType;
+import org.hibernate.type.BasicType;
+import org.hibernate.type.Type;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/**
+ * Reports a transaction that commits after {@code EntityManager.clear()} has dropped a change. Hibernate announces that only
+ * afterwards, so the entities are remembered when they are loaded. This class is loaded only if Hibernate is present.
+ */
+final class ClearedEntities implements TransactionSynchronization {
+    /** A batch clears its session to save memory. */
+    private static final int ENTITIES_MAX = 1000;
+
+    private final DoubtPolicy doubts;
+    private final SessionImplementor session;
+    private final Map<Object, EntityEntry> loaded = new IdentityHashMap<>(4);
+    private String dropped;
+
+    private ClearedEntities(DoubtPolicy doubts, SessionImplementor session) {
+        this.doubts = doubts;
+        this.session = session;
+    }
+
+    static void install(EventListenerRegistry events, DoubtPolicy doubts) {
+        events.getEventListenerGroup(EventType.POST_LOAD).appendListener(event -> {
+            ClearedEntities watch = find(event.getSession(), doubts);
+            if (watch != null && watch.loaded.size() < ENTITIES_MAX) {
+                watch.loaded.put(event.getEntity(), watch.session.getPersistenceContextInternal().getEntry(event.getEntity()));
+            }
+        });
+        events.getEventListenerGroup(EventType.EVICT).appendListener(event -> {
+            ClearedEntities watch = find(event.getSession(), doubts);
+            if (watch != null) { // the application means to drop the changes of this one
+                watch.loaded.remove(event.getObject());
+            }
+        });
+        events.getEventListenerGroup(EventType.CLEAR).appendListener(event -> {
+            ClearedEntities watch = find(event.getSession(), doubts);
+            if (watch != null) {
+                watch.checkEntities();
+            }
+        });
+    }
+
+    /** Null unless the thread's transaction would write this session. */
+    private static ClearedEntities find(SessionImplementor session, DoubtPolicy doubts) {
+        if (session == null || !TransactionSynchronizationManager.isSynchronizationActive()
+                || !TransactionSynchronizationManager.isActualTransactionActive()
+                || session.getHibernateFlushMode() == FlushMode.MANUAL) {
+            return null;
+        }
+        for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
+            if (each instanceof ClearedEntities watch && watch.session == session) {
+                return watch;
+            }
+        }
+        ClearedEntities watch = new ClearedEntities(doubts, session);
+        TransactionSynchronizationManager.registerSynchronization(watch);
+        return watch;
+    }
+
+    private void checkEntities() {
+        loaded.forEach((entity, entry) -> {
+            if (entry != null && entry.getStatus() == Status.MANAGED && entry.getLoadedState() != null
+                    && hasChanged(entity, entry)) {
+                dropped = entry.getEntityName();
+            }
+        });
+        loaded.clear();
+    }
+
+    /** Only plain attributes are compared, because the others could not be loaded any more. */
+    private static boolean hasChanged(Object entity, EntityEntry entry) {
+        Object[] before = entry.getLoadedState();
+        Object[] now = entry.getPersister().getValues(entity);
+        Type[] types = entry.getPersister().getPropertyTypes();
+        return IntStream.range(0, now.length).anyMatch(i -> types[i] instanceof BasicType && !types[i].isMutable()
+                && entry.getPersister().getPropertyUpdateability()[i] && DirtyValues.isFetched(before[i], now[i])
+                && !types[i].isEqual(before[i], now[i]));
+    }
+
+    @Override
+    public void beforeCommit(boolean readOnly) {
+        if (dropped != null) {
+            doubts.report(DoubtfulWork.CLEARED_ENTITIES, DoubtPolicy.Refusal.IF_LISTED, "EntityManager.clear() has dropped the "
+                    + "change of a " + dropped + ", but the other work commits. Flush first, as with "
+                    + "@Modifying(flushAutomatically = true), or detach that entity");
+        }
+    }
+}
