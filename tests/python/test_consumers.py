@@ -1,4 +1,5 @@
 """A consumer whose guard row and work would not commit together is reported, and a correct one is not."""
+import asyncio
 import contextlib
 import dataclasses
 import secrets
@@ -160,19 +161,22 @@ def test_a_write_beside_the_block_is_reported(run_consumer, caplog):
 @DJANGO
 def test_an_object_that_precedes_the_block_is_checked(run_consumer, postgresql, caplog):
     async def test(layer, guard, account):
-        for change, report in ("", ""), ("own", ""), ("rival", "logged"), ("", ""):
+        for change, report in ("", ""), ("own", ""), ("rival", "logged"), ("", ""), ("bulk", "logged"):
             row = stacks.DjangoAccount.objects.using("bank").get(id=account)
             if change == "own":
                 row.balance += 10
                 row.save()
-            elif change == "rival":
+            elif change:
                 postgresql.run(f"update account set balance = 100 where id = '{account}'")
             with expect_report(report, "overwrites a row of account", caplog):
                 with guard.consume("bank", {"id": secrets.token_hex(8)}, consumer="credits"):
                     row.balance += 1
-                    row.save()
+                    if change == "bulk":
+                        stacks.DjangoAccount.objects.using("bank").bulk_update([row], ["balance"])
+                    else:
+                        row.save()
 
-    assert run_consumer(test) == 14
+    assert run_consumer(test) == 15
 
 
 @pytest.mark.parametrize("stack", [stack for stack in stacks.list_stacks() if stack.server == "mariadb"], ids=str)
@@ -231,6 +235,25 @@ def test_a_change_of_a_detached_object_is_reported(run_consumer, caplog):
                         getattr(layer.handle, method)(row)
 
     assert run_consumer(test) == 2
+
+
+@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "asyncpg", "postgresql")], ids=str)
+def test_a_task_that_writes_after_its_block_is_reported(run_consumer, caplog):
+    async def test(layer, guard, account):
+        ended = asyncio.Event()
+
+        async def finish():
+            await ended.wait()
+            await layer.execute(f"update account set balance = balance + 1 where id = '{account}'")
+
+        with expect_report("logged", "a task writes after", caplog):
+            async with consume(guard, layer, account):
+                await layer.add(account, 1)
+                task = asyncio.create_task(finish())
+            ended.set()
+            await task
+
+    assert run_consumer(test) == 1
 
 
 @DJANGO

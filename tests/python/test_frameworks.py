@@ -132,6 +132,22 @@ def test_after_commit_of_a_session_over_several_databases(assent_client, bank):
     engine.dispose()
 
 
+@pytest.mark.parametrize("failure", [KeyError, assent.Error])
+def test_a_retry_inserts_the_objects_of_a_rolled_back_session(assent_client, bank, failure):
+    engine, opened = sqlalchemy.create_engine(bank.servers[0].url), Account(id=bank.account + "+", balance=7)
+    for fails in True, False:
+        with pytest.raises(failure) if fails else contextlib.nullcontext():
+            with assent.sqlalchemy.begin(assent_client.transaction(wait=90), {Account: ("postgresql", engine)}) as session:
+                session.add(opened)
+                if fails and failure is KeyError:
+                    session.commit()
+                    raise KeyError
+                if fails:
+                    assent_client.request("POST", "transaction/rollback", {"xid": session.info["assent"].xid})
+    engine.dispose()
+    assert bank.servers[0].balance(bank.account + "+") == 7
+
+
 @pytest.mark.parametrize("way", ["begin", "begin_async", "step"])
 @pytest.mark.parametrize("is_passed", [False, True])
 def test_the_listeners_of_a_sessionmaker_run_or_are_reported(assent_node, assent_client, bank, caplog, way, is_passed):

@@ -1,12 +1,12 @@
-"""Shows Django's loads and saves to `_overwrites`.  This module replaces `Model.from_db` when it is imported."""
+"""Shows Django's loads and saves to `_overwrites`.  This module replaces two methods when it is imported."""
 
 import copy
 import functools
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Any
 
-from django.db import connections
-from django.db.models import Model
+from django.db import connections, router
+from django.db.models import Model, QuerySet
 from django.db.models.signals import pre_save
 
 from ._call_sites import early_loads
@@ -15,6 +15,7 @@ from ._overwrites import ROWS_MAX, RowKey, is_comparable
 from ._scope import HandlerScope, current
 
 load_instance = vars(Model)["from_db"].__func__
+update_in_bulk = QuerySet.bulk_update
 
 
 def copy_values(model: Any, names: Sequence[str], values: Sequence[object]) -> tuple[RowKey, dict[str, object]]:
@@ -71,5 +72,17 @@ def check_save(sender: Any, instance: Any, using: str, update_fields: Collection
         overwrites.compare(connections[using], key, [loaded[name] for name in names], read_row)
 
 
+@functools.wraps(update_in_bulk)
+def bulk_update(rows: Any, objs: Iterable[Any], fields: Iterable[str], *args: Any, **options: Any) -> Any:
+    """It sends no signal."""
+    if current.get() is not None:
+        objs, fields = tuple(objs), tuple(fields)
+        alias = rows._db or router.db_for_write(rows.model, **rows._hints)
+        for instance in objs:
+            check_save(rows.model, instance, alias, fields)
+    return update_in_bulk(rows, objs, fields, *args, **options)
+
+
+QuerySet.bulk_update = bulk_update
 Model.from_db = classmethod(from_db)  # type: ignore[arg-type]
 pre_save.connect(check_save)

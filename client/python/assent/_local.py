@@ -23,13 +23,17 @@ from ._late_tasks import watch_connection
 from ._local_settings import LocalSettings
 from ._overwrites import Overwrites
 from ._savepoints import Effect, Markers, find_scope, follow_savepoints, parse_savepoints
-from ._scope import current, get_handler_scope, is_incidental, warn_once
+from ._scope import Block, current, get_handler_scope, is_incidental, warn_once
 from ._sql_text import calls_routine, has_writing_clause
 from ._unseen_writes import INCREMENT, WRITE, TableUsage, check_outside_rows
 
 CONNECTIONS_MAX = 1000
 CLIENT_ERRORS = range(2000, 3000)  # of MariaDB and MySQL
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
+LATE_WRITE = (
+    "a task writes after its callback or guarded block has ended, so that write is not part of the outcome: await "
+    "the task, or start it in assent.outside() with a session of its own"
+)
 MISSED = (
     "a block has added to or subtracted from no row of {}, but commits its other work: check the update's number of "
     "rows, and raise an exception.  If it may match none, run it in assent.outside()"
@@ -76,6 +80,8 @@ def check_other_connection(driver: object, kind: str, name: object, sql: object,
         scope.tables.check_outside(f"{'postgresql' if kind == 'postgresql' else 'mysql'}:{name}")
     if has_written and is_other and (of_call := get_handler_scope()) and not is_incidental():
         of_call.record_write(f"the database {name!r}")
+    elif has_written and isinstance(scope, Block) and not scope.is_open and (scope.step or scope.tx is None):
+        warn_once(LATE_WRITE)
     elif has_written and is_other:
         check_consumer_write(name)
 

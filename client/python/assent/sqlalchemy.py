@@ -1,14 +1,15 @@
 """An ORM session whose work in several databases is one XA or AT transaction."""
 
 import contextlib
+import weakref
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from sqlalchemy import Engine
-from sqlalchemy.orm import Session
+from sqlalchemy import Engine, event
+from sqlalchemy.orm import Session, make_transient
 
 from . import AsyncTransaction, Transaction
-from ._errors import wrap_hook_errors
+from ._errors import OutcomeUnknown, wrap_hook_errors
 from ._scope import log
 from ._sqlalchemy_internals import call_after_commit, check_factories, has_after_commit, mute_after_commit
 from ._transaction import BaseTransaction
@@ -30,6 +31,20 @@ def _choose_factory(factory: E | None, default: E, binds: Mapping[Any, tuple[str
     for _, engine in binds.values() if factory is None else ():
         check_factories(engine, "pass it to assent.sqlalchemy.begin() as `factory`")
     return factory or default
+
+
+@contextlib.contextmanager
+def _undo_inserts() -> Iterator[Callable[[Session], None]]:
+    """The session's commit precedes the real one.  After a rollback, a retry must insert its new objects again."""
+    inserted: weakref.WeakSet[Any] = weakref.WeakSet()
+    try:
+        yield lambda session: event.listen(session, "pending_to_persistent", lambda _, one: inserted.add(one), raw=True)
+    except OutcomeUnknown:
+        raise
+    except BaseException:
+        for instance in [one for state in inserted if (one := state.object) is not None]:
+            make_transient(instance)
+        raise
 
 
 def _run_hooks(session: Session, tx: BaseTransaction) -> None:
@@ -55,6 +70,7 @@ def begin(
     committed.
     """
     with contextlib.ExitStack() as stack:
+        watch_inserts = stack.enter_context(_undo_inserts())
         connections = {bind: stack.enter_context(bind[1].connect()) for bind in _list_engines(binds)}
         tx = stack.enter_context(transaction)
         for (resource, _), connection in connections.items():
@@ -64,6 +80,7 @@ def begin(
         open_session: Callable[..., Session] = _choose_factory(factory, Session, binds)
         with open_session(binds=bound, join_transaction_mode="create_savepoint", **options) as session:
             session.info["assent"] = tx
+            watch_inserts(session)
             with mute_after_commit(session):
                 yield session
                 session.commit()
@@ -81,6 +98,7 @@ async def begin_async(
     from sqlalchemy.ext.asyncio import AsyncSession
 
     async with contextlib.AsyncExitStack() as stack:
+        watch_inserts = stack.enter_context(_undo_inserts())
         connections = {bind: await stack.enter_async_context(bind[1].connect()) for bind in _list_engines(binds)}
         tx = await stack.enter_async_context(transaction)
         for (resource, _), connection in connections.items():
@@ -90,6 +108,7 @@ async def begin_async(
         open_session: Callable[..., AsyncSession] = _choose_factory(factory, AsyncSession, binds)
         async with open_session(binds=bound, join_transaction_mode="create_savepoint", **options) as session:
             session.info["assent"] = tx
+            watch_inserts(session.sync_session)
             with mute_after_commit(session.sync_session):
                 yield session
                 await session.commit()
