@@ -27,7 +27,9 @@ import java.net.http.HttpResponse;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;
+import java.util.EmptyStackException;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
@@ -55,6 +57,7 @@ import org.springframework.web.bind.annotation.ExceptionHandler;
 import org.springframework.web.bind.annotation.PathVariable;
 import org.springframework.web.bind.annotation.PostMapping;
 import org.springframework.web.bind.annotation.RequestMapping;
+import org.springframework.web.bind.annotation.ResponseStatus;
 import org.springframework.web.bind.annotation.RestController;
 import org.springframework.web.client.RestTemplate;
 import org.springframework.web.reactive.function.client.WebClient;
@@ -190,6 +193,21 @@ class ParticipantTest {
                     }));
         }
 
+        @PostMapping({"/action/advised/before/{id}", "/action/advised/within/{id}"})
+        void failWithAdvice(HttpServletRequest request) throws SQLException {
+            if (request.getRequestURI().contains("before")) {
+                throw new EmptyStackException();
+            }
+            Guard.unsigned(jdbc.getDataSource()).handle("POST", "/", request::getHeader, null, (connection, call) -> {
+                throw new EmptyStackException();
+            });
+        }
+
+        @ExceptionHandler(EmptyStackException.class)
+        Map<String, Integer> respondWithSuccess() {
+            return Map.of("code", 500);
+        }
+
         @PostMapping("/action/dropsStatus/{id}")
         void dropStatus(HttpServletRequest request) throws Exception {
             Guard.unsigned(jdbc.getDataSource()).handle("POST", "/", request::getHeader, null, (connection, call) -> {
@@ -258,6 +276,7 @@ class ParticipantTest {
         }
 
         @ExceptionHandler
+        @ResponseStatus
         String describeFailure(Exception e) {
             return Service.describe(e);
         }
@@ -315,12 +334,13 @@ class ParticipantTest {
             check(port, new Situation("stale/0", "action", null, -1, -1), false, false);
             check(port, new Situation("stale/5", "action", "Account.balance", "refused".equals(list) ? 0 : 4, 10),
                     "refused".equals(list), list == null);
-            for (int status : List.of(409, 500)) {
+            for (String path : List.of("dropsStatus", "dropsException", "advised/before", "advised/within")) {
+                int status = path.equals("dropsStatus") ? 409 : 500;
                 List<String> warnings = collectWarnings("assent.spring", "This may be", () -> assertEquals(
                         "refused".equals(list) ? status : 200,
-                        send(port, "x" + port, "action", status == 409 ? "dropsStatus" : "dropsException", 0).statusCode()));
-                assertEquals(list == null ? List.of(true) : List.of(),
-                        warnings.stream().map(each -> each.contains(status == 409 ? "has returned 409" : "has thrown")).toList());
+                        send(port, "x" + port, "action", path, 0).statusCode()));
+                assertEquals(list == null ? List.of(true) : List.of(), warnings.stream()
+                        .map(each -> each.contains(status == 409 ? "has returned 409" : "because of an exception")).toList());
             }
         }
     }

@@ -223,6 +223,11 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             guardStatus = status;
         }
 
+        @Override
+        public void noteException() {
+            guardStatus = hasLeftGuard ? guardStatus : 500;
+        }
+
         /** A handler may mean to go on without a refused action, or report the refusal in its body. */
         @Override
         public int checkStatus(int status, boolean canChange) {
@@ -230,7 +235,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                 return status;
             }
             String reason = "the handler of " + name + " responds with success, although the guard has not run the " + op
-                    + (guardStatus == 500 ? " and has thrown. Let that exception pass"
+                    + (guardStatus == 500 ? " because of an exception. Respond to that with an error"
                             : " and has returned " + guardStatus + ". Respond with the status that Guard.handle returns");
             if (canChange && doubts.refuses(DoubtfulWork.FAILED_REQUESTS, Refusal.IF_LISTED)) {
                 return guardStatus;

@@ -35,6 +35,10 @@ public interface HandlerWatch {
     default void noteStatus(int status) {
     }
 
+    /** An exception has left the handler, or has prevented its call. */
+    default void noteException() {
+    }
+
     /** The handler has returned with this status. Returns the one to respond with, which differs only if {@code canChange}. */
     default int checkStatus(int status, boolean canChange) {
         return status;

@@ -1,12 +1,13 @@
 package assent.spring.web;
 
+import assent.client.internal.HandlerWatch;
 import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
 import org.springframework.core.Ordered;
 import org.springframework.web.servlet.HandlerExceptionResolver;
 import org.springframework.web.servlet.ModelAndView;
 
-/** Records the exception of a joined request before the application's {@code @ExceptionHandler} turns it into a response. */
+/** Records the exception of a joined request or a call before an {@code @ExceptionHandler} turns it into a response. */
 final class HandlerExceptions implements HandlerExceptionResolver, Ordered {
     @Override
     public int getOrder() {
@@ -19,6 +20,7 @@ final class HandlerExceptions implements HandlerExceptionResolver, Ordered {
         if (request.getAttribute(JoinedSynchronizations.ATTRIBUTE) instanceof JoinedSynchronizations synchronizations) {
             synchronizations.noteException(error);
         }
+        HandlerWatch.CURRENT.get().noteException();
         return null;
     }
 }

@@ -39,6 +39,9 @@ final class ParticipantInterceptor implements WebMvcConfigurer, AsyncHandlerInte
 
     @Override
     public void afterCompletion(HttpServletRequest request, HttpServletResponse response, Object handler, Exception error) {
+        if (error == null) { // an exception handler has responded, or the watch has ended
+            ParticipantFilter.checkStatus(response);
+        }
         HandlerWatch.CURRENT.remove();
     }
 }

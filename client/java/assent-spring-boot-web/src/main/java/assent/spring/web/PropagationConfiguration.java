@@ -132,7 +132,7 @@ public class PropagationConfiguration {
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnWebApplication(type = ConditionalOnWebApplication.Type.SERVLET)
     @ConditionalOnClass(name = "org.springframework.web.servlet.DispatcherServlet")
-    @Import({JoinedFlushInterceptor.class, ParticipantInterceptor.class, HandlerExceptions.class})
+    @Import({JoinedFlushInterceptor.class, ParticipantInterceptor.class, ParticipantAdvice.class, HandlerExceptions.class})
     static class Mvc {
     }
 }
