@@ -13,8 +13,11 @@ from test_guard import make_request
 
 import assent
 import assent.httpx
+from assent import _scope
 
 STACKS = pytest.mark.parametrize("stack", [stack for stack in stacks.list_stacks() if stack.server != "mysql"], ids=str)
+DRIVERS = [stack for stack in STACKS.args[1]
+           if stack.layer is stacks.Driver and not stack.driver.startswith(("psycopg2", "sqlite"))]
 DJANGO = pytest.mark.parametrize("stack", [stacks.Stack(stacks.Django, stacks.DJANGO_POSTGRESQL, "postgresql")], ids=str)
 
 
@@ -129,7 +132,7 @@ def test_a_second_block_of_one_try_is_reported_without_a_framework(run_consumer,
     assert run_consumer(test) == 1
 
 
-@pytest.mark.parametrize("stack", [stack for stack in STACKS.args[1] if stack.layer is not stacks.Driver], ids=str)
+@pytest.mark.parametrize("stack", [stack for stack in STACKS.args[1] if stack.layer is not stacks.Driver] + DRIVERS, ids=str)
 def test_a_write_beside_the_block_is_reported(run_consumer, caplog):
     async def write(layer, account):
         await layer.add(account, 10)
@@ -144,7 +147,7 @@ def test_a_write_beside_the_block_is_reported(run_consumer, caplog):
 
     async def test(layer, guard, account):
         for place, report in ("declared", ""), ("failure", ""), ("serve", "logged"), ("test", "logged"):
-            with expect_report(report, f"the consumer {place} writes to the database", caplog):
+            with expect_report(report, f"the consumer {place} writes to", caplog):
                 await serve(layer, guard, account, place)
                 if place == "failure":
                     with contextlib.suppress(KeyError):
@@ -167,7 +170,8 @@ def test_an_object_that_precedes_the_block_is_checked(run_consumer, postgresql, 
                 row.balance += 10
                 row.save()
             elif change:
-                postgresql.run(f"update account set balance = 100 where id = '{account}'")
+                with stacks.Workers() as workers:
+                    workers.run("thread", lambda: postgresql.run(f"update account set balance = 100 where id = '{account}'"))
             with expect_report(report, "overwrites a row of account", caplog):
                 with guard.consume("bank", {"id": secrets.token_hex(8)}, consumer="credits"):
                     row.balance += 1
@@ -254,6 +258,41 @@ def test_a_task_that_writes_after_its_block_is_reported(run_consumer, caplog):
             await task
 
     assert run_consumer(test) == 1
+
+
+@pytest.mark.parametrize("stack", DRIVERS, ids=str)
+def test_a_drivers_write_across_the_border_of_a_block_is_reported(run_consumer, caplog):
+    async def test(layer, guard, account):
+        await (other := stacks.Driver(layer.driver, layer.server)).open()
+        for way, warning in ("declared", ""), ("other", "not part of it"), ("shared", "on that block's connection"):
+            with expect_report("logged" * bool(warning), warning or "a driver", caplog):
+                async with consume(guard, layer, way + account):
+                    if way == "shared":
+                        previous = _scope.current.set(None)  # as in another request
+                        await layer.add(account, 10)
+                        _scope.current.reset(previous)
+                    else:
+                        with assent.outside() if way == "declared" else contextlib.nullcontext():
+                            await other.add(account, 1)
+                            await other.end("commit")
+        await other.close()
+
+    assert run_consumer(test) == 12
+
+
+@pytest.mark.parametrize("stack", [stack for stack in DRIVERS if stack.driver in ("psycopg_async", "asyncpg")], ids=str)
+def test_a_second_task_cannot_take_the_connection_of_a_block(run_consumer):
+    async def test(layer, guard, account):
+        async def handle(message_id):
+            async with consume(guard, layer, message_id):
+                await layer.add(account, 1)
+
+        results = await asyncio.gather(handle(account), handle(account + "+"), return_exceptions=True)
+        assert [type(result) for result in results].count(type(None)) == 1, results
+        await handle(account)
+        await handle(account + "+")
+
+    assert run_consumer(test) == 2
 
 
 @DJANGO

@@ -979,6 +979,15 @@ def test_the_final_response_must_agree_with_the_work(sqlite, framework, monkeypa
         pass
 
 
+def test_a_successful_response_to_an_exception_before_the_block_is_logged(caplog):
+    app = flask.Flask(__name__)
+    app.errorhandler(KeyError)(lambda error: {"ok": False})
+    app.post("/<key>")(assent.flask.participant(lambda request, key: {"known": "done"}[key]))
+    for key, report in ("known", ""), ("unknown", "logged"):
+        with stacks.expect_report(report, "its work has not committed", caplog):
+            assert app.test_client().post(f"/{key}", headers=make_request("action", "x", "5").headers).status_code == 200
+
+
 def test_fastapi_judges_models_and_watches_synchronous_dependencies(sqlite, tmp_path, caplog):
     class Result(pydantic.BaseModel):
         dtm_result: str

@@ -39,7 +39,7 @@ OTHER_REQUEST = (
     "a branch name of its own"
 )
 OUTSIDE_WRITE = (
-    "the consumer {} writes to the database {!r} before or after its guarded block, so a redelivery repeats that "
+    "the consumer {} writes to {} before or after its guarded block, so a redelivery repeats that "
     "write: write in the block, or declare a deliberate write with assent.outside()"
 )
 
@@ -158,7 +158,7 @@ def compare_request(call: Call, verdict: str, target: str) -> None:
         warn_once(OTHER_REQUEST.format(call.op))
 
 
-def check_consumer_write(database: object) -> None:
+def check_consumer_write(name: str) -> None:
     """A connection that is part of no block has written."""
     if loads := early_loads.get():
         loads.clear()
@@ -166,4 +166,4 @@ def check_consumer_write(database: object) -> None:
         return
     frame = next((frame for frame in walk_frames() if frame.f_code in consumers), None)
     if frame is not None and not isinstance(scope, Block) and not is_incidental():
-        warn_once(OUTSIDE_WRITE.format(frame.f_code.co_name, database))
+        warn_once(OUTSIDE_WRITE.format(frame.f_code.co_name, name))

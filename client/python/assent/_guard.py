@@ -573,6 +573,7 @@ class AsyncGuard(BaseGuard):
                 request._response.committed.append(functools.partial(block.report_refusal, handler))
 
         uncommitted, handler, outer = request._response.uncommitted, current_handler.get(), current.get()
+        request._response.has_block = True
         uncommitted[None] = self._is_strict  # until the database is known
         if handler is not None and handler.result == "SUCCESS":
             warn_once(AFTER_RESPONSE)

@@ -61,6 +61,7 @@ class FinalResponse:
 
     def __init__(self) -> None:
         self.uncommitted: dict[object, bool] = {}  # by database, whether the block is strict
+        self.has_block = False
         self.committed: list[Callable[[], None]] = []  # each reports a refusal that its handler has not made
         self.first_blocks: dict[object, Handler | None] = {}  # by guard table and database, those that have run
 
@@ -146,6 +147,7 @@ class Handler:
         self._reports: list[Callable[[], None]] = []
         self._doubts: list[Callable[[], None]] = []
         self.view: View | None = None
+        self.final: FinalResponse | None = None
 
     def can_hold(self) -> bool:
         """A block must end where it has run: a connection may belong to its thread."""
@@ -202,6 +204,8 @@ class Handler:
     async def _conclude(self, result: Result | None) -> None:
         """`result` is None after an unexpected exception.  The call is then repeated, so a commit does no harm."""
         self.result = result or "ERROR"
+        if self.final is not None and not self.final.has_block and not self.has_returned:
+            self.final.uncommitted[None] = False  # an exception has prevented the block
         for report in self._reports if result in ("FAILURE", "ERROR") else ():
             report()
         while self._doubts:
@@ -262,6 +266,8 @@ def wrap_view(view: Callable[..., Any], get_handler: Callable[[], Handler | None
         if (handler := get_handler()) is None:
             return view(*args, **options)
         handler.view = known
+        requests = (one for one in (*args, *options.values()) if type(one).__module__ == "assent._call")
+        handler.final = next((one._response for one in requests if hasattr(one, "_response")), None)
         return handler.call(functools.partial(view, *args, **options))
 
     @functools.wraps(view)

@@ -27,6 +27,7 @@ from ._scope import Block, current, get_handler_scope, is_incidental, warn_once
 from ._sql_text import calls_routine, has_writing_clause
 from ._unseen_writes import INCREMENT, WRITE, TableUsage, check_outside_rows
 
+IN_USE = "another block is using the connection: give each thread or task one of its own, as from a pool"
 CONNECTIONS_MAX = 1000
 CLIENT_ERRORS = range(2000, 3000)  # of MariaDB and MySQL
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
@@ -83,7 +84,7 @@ def check_other_connection(driver: object, kind: str, name: object, sql: object,
     elif has_written and isinstance(scope, Block) and not scope.is_open and (scope.step or scope.tx is None):
         warn_once(LATE_WRITE)
     elif has_written and is_other:
-        check_consumer_write(name)
+        check_consumer_write(f"the database {name!r}")
 
 
 def follow_statement(connection: object, driver: object, label: Callable[[], str], sql: object, is_write: bool) -> None:
@@ -190,6 +191,8 @@ class Local:
     async def check_idle(self) -> None:
         if await self.database.has_transaction():
             raise ValueError(HAS_TRANSACTION)
+        if id(self.database.connection) in enlisted:  # its transaction is about to begin
+            raise ValueError(IN_USE)
 
     async def begin(self, is_fenced: bool = False, prepared_id: str = "") -> None:
         self._enlist()

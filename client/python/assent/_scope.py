@@ -216,6 +216,7 @@ class Block(Scope):
 
     def __enter__(self) -> None:
         install_hooks("._threads")
+        install_hooks("._driver_writes").watch_drivers()
         install_framework_hooks()
         current.set(self)
 

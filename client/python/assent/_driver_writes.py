@@ -1,0 +1,92 @@
+"""Notices the writes that an application makes with a driver itself, on a connection other than those of its block.
+
+The frameworks' connections have hooks of their own.  Whether such a write commits is unknown, so it only causes a
+warning.  The classes of psycopg2 and sqlite3 cannot be changed.
+"""
+
+import functools
+import inspect
+import sys
+import traceback
+from collections.abc import Callable
+from typing import Any
+
+from ._call_sites import check_consumer_write, consumers
+from ._foreign import has_written
+from ._local import enlisted
+from ._scope import REMEDY, Block, Scope, current, is_incidental, warn_once
+from ._unseen_writes import WRITE
+
+# By module: its classes, whose methods run the application's statements.
+CLASSES = {
+    "psycopg": ("Cursor", "AsyncCursor"),
+    "pymysql.cursors": ("Cursor",),
+    "MySQLdb.cursors": ("BaseCursor",),
+    "aiomysql.cursors": ("Cursor",),
+    "asyncpg.connection": ("Connection",),
+}
+WRAPPERS = ("psycopg", "pymysql", "MySQLdb", "aiomysql", "asyncpg", "assent._psycopg_hooks", __name__)
+OTHER_CONNECTION = (
+    "a block writes through a driver's connection that is not part of it, so no rollback undoes that write and a "
+    f"repetition makes it again: use the block's connection or join this one first, {REMEDY}"
+)
+SHARED_CONNECTION = (
+    "a thread or task that is outside a block writes on that block's connection, so the block's rollback would undo "
+    "its write: give each request a connection of its own, as from a pool"
+)
+
+
+def is_direct_call() -> bool:
+    modules = (frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_stack(sys._getframe()))
+    caller = next((name for name in modules if not name.startswith(WRAPPERS)), "")
+    return caller.partition(".")[0] not in ("assent", "django", "sqlalchemy") and not is_incidental()
+
+
+def check_statement(owner: Any, sql: object, result: object) -> None:
+    """`owner` is a cursor, or a connection of asyncpg."""
+    scope, is_cursor = current.get(), hasattr(owner, "rowcount")
+    if scope is None and not consumers and not enlisted:
+        return
+    connection = owner.connection if is_cursor else owner._proxy or owner
+    if is_member := id(connection) in enlisted:
+        is_doubtful = scope is None or (type(scope) is Scope and scope.block is None)
+    else:
+        is_doubtful = scope.is_open if isinstance(scope, Block) else bool(consumers)
+    if not is_doubtful:
+        return
+    if is_cursor:
+        is_write = has_written(owner, sql)
+    else:
+        is_write = bool(WRITE.match(str(sql).lstrip()[:200].lower())) and result not in ("UPDATE 0", "DELETE 0")
+    if not is_write or not is_direct_call():
+        return
+    if is_member or isinstance(scope, Block):
+        warn_once(SHARED_CONNECTION if is_member else OTHER_CONNECTION)
+    else:
+        check_consumer_write("a driver's connection")
+
+
+def wrap_method(original: Callable[..., Any]) -> Callable[..., Any]:
+    def execute(owner: Any, /, *args: Any, **options: Any) -> Any:
+        check_statement(owner, next(iter(args), ""), result := original(owner, *args, **options))
+        return result
+
+    async def execute_async(owner: Any, /, *args: Any, **options: Any) -> Any:
+        check_statement(owner, next(iter(args), ""), result := await original(owner, *args, **options))
+        return result
+
+    return functools.wraps(original)(execute_async if inspect.iscoroutinefunction(original) else execute)
+
+
+@functools.cache
+def watch_module(name: str) -> None:
+    for kind in (getattr(sys.modules[name], one) for one in CLASSES[name]):
+        for method in "execute", "executemany", *(("fetch", "fetchrow", "fetchval") if "asyncpg" in name else ()):
+            setattr(kind, method, wrap_method(getattr(kind, method)))
+
+
+def watch_drivers() -> None:
+    """Those that the application has imported."""
+    for name, classes in CLASSES.items():
+        if hasattr(sys.modules.get(name), classes[-1]):  # another thread may still be importing it
+            watch_module(name)
