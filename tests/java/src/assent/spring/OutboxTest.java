@@ -31,6 +31,8 @@ import java.net.InetSocketAddress;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -39,6 +41,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.FutureTask;
 import java.util.function.Consumer;
+import java.util.logging.Logger;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
@@ -221,6 +224,24 @@ class OutboxTest {
                 World.await("the pool has closed the connection", physical::isClosed);
             }
         }
+    }
+
+    @Test
+    void aFailedIncrementBesideAMessageCausesAWarning() {
+        List<String> warnings = new ArrayList<>();
+        Logger log = Logger.getLogger("assent.spring");
+        try (ConfigurableApplicationContext context = StarterTest.start(OwnPool.class, "assent.nodes=" + World.NODES,
+                "assent.outbox-resource=bank-a", "logging.level.assent.spring=warn")) {
+            DataSource pool = context.getBean(DataSource.class);
+            log.setFilter(entry -> warnings.add(Arrays.toString(entry.getParameters())));
+            commit(new JdbcTransactionManager(pool), () -> {
+                context.getBean(Outbox.class).send(url, key, 1);
+                new FutureTask<>(() -> new JdbcTemplate(pool).update("update account set balance = balance - missing")).run();
+            });
+        } finally {
+            log.setFilter(null);
+        }
+        assertTrue(warnings.toString().contains("a row of account has failed"), warnings.toString());
     }
 
     /** The cluster sees of a dead sender only that its connection ends and its further calls are missing. */

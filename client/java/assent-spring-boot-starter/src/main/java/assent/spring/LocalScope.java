@@ -57,6 +57,7 @@ final class LocalScope implements TransactionSynchronization {
             return result;
         } catch (SQLException e) {
             failed = connection;
+            increments.noteResult(OwnSql.find() == null ? sql : null, null);
             hasLostWrites |= hasWritten && e.getErrorCode() == MYSQL_DEADLOCK;
             throw e;
         }
