@@ -141,6 +141,7 @@ class ParticipantTest {
                     try {
                         response.getWriter().write(handle(path[2], Integer.parseInt(path[3]), request));
                     } catch (Exception e) {
+                        response.setStatus(500);
                         response.getWriter().write(describeFailure(e));
                     }
                 }
@@ -193,7 +194,7 @@ class ParticipantTest {
                     }));
         }
 
-        @PostMapping({"/action/advised/before/{id}", "/action/advised/within/{id}"})
+        @PostMapping({"/action/advised/before/{id}", "/action/advised/within/{id}", "/action/advised/declined/{id}"})
         void failWithAdvice(HttpServletRequest request) throws SQLException {
             if (request.getRequestURI().contains("before")) {
                 throw new EmptyStackException();
@@ -204,8 +205,8 @@ class ParticipantTest {
         }
 
         @ExceptionHandler(EmptyStackException.class)
-        Map<String, Integer> respondWithSuccess() {
-            return Map.of("code", 500);
+        Map<String, String> respondWithSuccess(HttpServletRequest request) {
+            return Map.of("result", request.getRequestURI().contains("declined") ? "FAILURE" : "error");
         }
 
         @PostMapping("/action/dropsStatus/{id}")
@@ -334,6 +335,8 @@ class ParticipantTest {
             check(port, new Situation("stale/0", "action", null, -1, -1), false, false);
             check(port, new Situation("stale/5", "action", "Account.balance", "refused".equals(list) ? 0 : 4, 10),
                     "refused".equals(list), list == null);
+            assertEquals(List.of(), collectWarnings("assent.spring", "This may be",
+                    () -> assertEquals(200, send(port, "y" + port, "action", "advised/declined", 0).statusCode())));
             for (String path : List.of("dropsStatus", "dropsException", "advised/before", "advised/within")) {
                 int status = path.equals("dropsStatus") ? 409 : 500;
                 List<String> warnings = collectWarnings("assent.spring", "This may be", () -> assertEquals(

@@ -230,17 +230,18 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
         /** A handler may mean to go on without a refused action, or report the refusal in its body. */
         @Override
-        public int checkStatus(int status, boolean canChange) {
+        public int checkStatus(int status, boolean canChange, boolean isBodyKnown) {
             if (guardStatus == 200 || status / 100 != 2 || status == 202) {
                 return status;
             }
             String reason = "the handler of " + name + " responds with success, although the guard has not run the " + op
                     + (guardStatus == 500 ? " because of an exception. Respond to that with an error"
                             : " and has returned " + guardStatus + ". Respond with the status that Guard.handle returns");
-            if (canChange && doubts.refuses(DoubtfulWork.FAILED_REQUESTS, Refusal.IF_LISTED)) {
+            boolean canRefuse = canChange && (isBodyKnown || guardStatus != 500);
+            if (canRefuse && doubts.refuses(DoubtfulWork.FAILED_REQUESTS, Refusal.IF_LISTED)) {
                 return guardStatus;
             }
-            doubts.warn(DoubtfulWork.FAILED_REQUESTS, canChange ? Refusal.IF_LISTED : Refusal.NEVER, reason);
+            doubts.warn(DoubtfulWork.FAILED_REQUESTS, canRefuse ? Refusal.IF_LISTED : Refusal.NEVER, reason);
             return status;
         }
 

@@ -39,8 +39,12 @@ public interface HandlerWatch {
     default void noteException() {
     }
 
-    /** The handler has returned with this status. Returns the one to respond with, which differs only if {@code canChange}. */
-    default int checkStatus(int status, boolean canChange) {
+    /**
+     * The handler has returned with this status. Returns the one to respond with, which differs only if {@code canChange}.
+     *
+     * @param isBodyKnown whether the body is known to lack the word {@code FAILURE}, which would refuse the call
+     */
+    default int checkStatus(int status, boolean canChange, boolean isBodyKnown) {
         return status;
     }
 }

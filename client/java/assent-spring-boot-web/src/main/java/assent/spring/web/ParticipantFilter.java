@@ -37,7 +37,11 @@ final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
     }
 
     static void checkStatus(HttpServletResponse response) {
-        int status = HandlerWatch.CURRENT.get().checkStatus(response.getStatus(), !response.isCommitted());
+        checkStatus(response, false);
+    }
+
+    static void checkStatus(HttpServletResponse response, boolean isBodyKnown) {
+        int status = HandlerWatch.CURRENT.get().checkStatus(response.getStatus(), !response.isCommitted(), isBodyKnown);
         if (status != response.getStatus()) {
             response.setStatus(status);
         }
