@@ -513,6 +513,8 @@ static void new_large_objects_are_not_flagged(void **state)
 {
     void *conn = *state;
     const struct way way = {.work = DEBIT "select lo_from_bytea(0, repeat('x', 5000)::bytea), lo_create(0)"};
+    /* The session's counters may still include an earlier test's GRANT on a large object. */
+    at_do(conn, "select pg_stat_force_next_flush()");
     for (int i = 0; i < 2; i++) { /* the counters still include the first */
         const char *xid = at_format("x:way-object-%d", i);
         assert_true(run_branch(conn, xid, &way, WITH_TEXT));
