@@ -7,7 +7,6 @@ warning.  The classes of psycopg2 and sqlite3 cannot be changed.
 import functools
 import inspect
 import sys
-import traceback
 from collections.abc import Callable
 from typing import Any
 
@@ -37,9 +36,10 @@ SHARED_CONNECTION = (
 
 
 def is_direct_call() -> bool:
-    modules = (frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_stack(sys._getframe()))
-    caller = next((name for name in modules if not name.startswith(WRAPPERS)), "")
-    return caller.partition(".")[0] not in ("assent", "django", "sqlalchemy") and not is_incidental()
+    frame = sys._getframe(2)
+    while (caller := frame.f_globals.get("__name__", "")).startswith(WRAPPERS) and frame.f_back is not None:
+        frame = frame.f_back
+    return caller.partition(".")[0] not in ("assent", "django", "sqlalchemy")
 
 
 def check_statement(owner: Any, sql: object, result: object) -> None:
@@ -52,13 +52,13 @@ def check_statement(owner: Any, sql: object, result: object) -> None:
         is_doubtful = scope is None or (type(scope) is Scope and scope.block is None)
     else:
         is_doubtful = scope.is_open if isinstance(scope, Block) else bool(consumers)
-    if not is_doubtful:
+    if not is_doubtful or not is_direct_call():  # first, because reading a cursor's result is slow
         return
     if is_cursor:
         is_write = has_written(owner, sql)
     else:
         is_write = bool(WRITE.match(str(sql).lstrip()[:200].lower())) and result not in ("UPDATE 0", "DELETE 0")
-    if not is_write or not is_direct_call():
+    if not is_write or is_incidental():
         return
     if is_member or isinstance(scope, Block):
         warn_once(SHARED_CONNECTION if is_member else OTHER_CONNECTION)
