@@ -148,7 +148,8 @@ def test_an_interruption_leaves_no_transaction_behind(request, assent_node, asse
     stack.run(server, test)
     expected = {account: read_expected_balance(account) for account in accounts}
     stored = dict(server.run("select id, balance from account"))
-    assert len(accounts) > 3 and {account: stored[account] for account in accounts} == expected
+    assert len(accounts) > (2 if (mode, stack.server) == ("guard", "postgresql") else 3)  # there, one statement enters the guard
+    assert {account: stored[account] for account in accounts} == expected
     assert mode == "guard" or set(expected.values()) == {0, 25}
     until(lambda: mode == "guard" or not server.list_prepared(), "no branch is prepared")
 

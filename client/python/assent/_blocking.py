@@ -10,7 +10,6 @@ import asyncio
 import contextlib
 import contextvars
 import functools
-import inspect
 import threading
 import time
 from collections.abc import Callable, Coroutine, Sequence
@@ -57,7 +56,7 @@ def is_in_event_loop() -> bool:
 
 async def resolve(result: Any) -> Any:
     """Return the result of a call to either kind of library."""
-    return await result if inspect.isawaitable(result) else result
+    return await result if hasattr(type(result), "__await__") else result
 
 
 async def sleep(seconds: float) -> None:

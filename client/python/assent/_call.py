@@ -1,6 +1,7 @@
 """A call to a participant: its signature, headers and scope (docs/reference/branch-identity.md)."""
 
 import dataclasses
+import functools
 import hashlib
 import hmac
 import re
@@ -141,12 +142,15 @@ def parse_begin_token(incarnation: str) -> int:
     return int(incarnation[5:], 32) if incarnation else 0
 
 
+@functools.lru_cache(maxsize=256)
+def hash_xid(namespace: str, xid: str) -> int:
+    digest = 0xCBF29CE484222325  # FNV-1a
+    for byte in f"{namespace}\x1f{xid}".encode():
+        digest = (digest ^ byte) * 0x100000001B3 % (1 << 64)
+    return digest
+
+
 def make_scoped_key(call: Call) -> str:
     """The column `xid` of the call's scoped row."""
-    scope = call.incarnation
-    if not scope:
-        digest = 0xCBF29CE484222325  # FNV-1a
-        for byte in f"{call.namespace}\x1f{call.xid}".encode():
-            digest = (digest ^ byte) * 0x100000001B3 % (1 << 64)
-        scope = f"@{digest:016x}"
+    scope = call.incarnation or f"@{hash_xid(call.namespace, call.xid):016x}"
     return call.xid.encode()[:KEY_XID_BYTES_MAX].decode(errors="ignore") + "\x1f" + scope

@@ -472,9 +472,9 @@ class Psycopg(PostgreSql):
 
     async def _set_autocommit(self, on: bool) -> bool:
         was: bool = self.connection.autocommit
-        if self.is_async:
+        if was != on and self.is_async:
             await self.connection.set_autocommit(on)
-        else:
+        elif was != on:
             self.connection.autocommit = on
         return was
 

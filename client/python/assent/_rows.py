@@ -4,7 +4,7 @@ import secrets
 from typing import NamedTuple
 
 from ._call import Call, make_scoped_key, parse_begin_token
-from ._database import Database
+from ._database import Database, PostgreSql
 from ._errors import Error
 
 TRIED, CONFIRMED, CANCELLED, TOMBSTONE, SHARED, UNBOUND, RETRIABLE = range(1, 8)
@@ -26,6 +26,12 @@ VERDICTS = {
     TOMBSTONE: {TRIED: "LATE", UNBOUND: "CONFLICT", TOMBSTONE: "DUPLICATE"},
 }
 
+# Saves a round trip on PostgreSQL.
+UPSERT_BOTH = (
+    f"with scoped as ({Database.UPSERT}), plain as ("
+    + Database.UPSERT.replace("values (?, ?, ?, ?)", f"select ?, ?, ?, ? from scoped where state in {SHARED, UNBOUND}")
+    + ") select * from scoped left join plain on true"
+)
 
 # The row whose token identifies a database with steps.  Its state is 0, which nothing prunes.
 IDENTITY_KEY = "assent-steps", "database"
@@ -153,11 +159,10 @@ class Rows:
         call = self._call
         if not self._has_scope:
             return await self._lock_plain(call.token)
-        found = await self._insert_or_lock(self._key, Row(SHARED, call.token))
+        found, plain = await self._lock_both()
         own = found or Row(SHARED, call.token)
         if own.state not in (SHARED, UNBOUND):
             return own
-        plain = await self._lock_plain(CLAIMED)
         row, token = None, own.token
         if plain is None:
             self._is_shared = self._first != UNBOUND
@@ -173,6 +178,17 @@ class Rows:
         if bound != own:
             await self._update(self._key, bound)
         return row
+
+    async def _lock_both(self) -> tuple[Row | None, Row | None]:
+        """Return the scoped row and the plain one if they existed.  A scoped row with its own state needs no other."""
+        call, database = self._call, self._database
+        if not isinstance(database, PostgreSql) or self._first == UNBOUND:
+            found = await self._insert_or_lock(self._key, Row(SHARED, call.token))
+            return found, await self._lock_plain(CLAIMED) if found is None or found.state in (SHARED, UNBOUND) else None
+        values = self._key, call.branch, SHARED, call.token, call.xid, call.branch, self._initial, CLAIMED
+        both = await database.execute(UPSERT_BOTH.format(table=self._table), *values)
+        assert both is not None
+        return None if both[2] == 1 else Row(*both[:2]), None if both[5] in (1, None) else Row(*both[3:5])
 
     def _may_adopt(self, plain: Row) -> bool:
         if plain.token == 0:  # written by an application's own try, which the coordinator does not repeat
