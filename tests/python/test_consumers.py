@@ -132,7 +132,8 @@ def test_a_second_block_of_one_try_is_reported_without_a_framework(run_consumer,
     assert run_consumer(test) == 1
 
 
-@pytest.mark.parametrize("stack", [stack for stack in STACKS.args[1] if stack.layer is not stacks.Driver] + DRIVERS, ids=str)
+@pytest.mark.parametrize("stack", [stack for stack in STACKS.args[1] if stack.layer is not stacks.Driver] + DRIVERS + [
+    stacks.Stack(stacks.Driver, "psycopg2", "postgresql")], ids=str)
 def test_a_write_beside_the_block_is_reported(run_consumer, caplog):
     async def write(layer, account):
         await layer.add(account, 10)
@@ -159,6 +160,48 @@ def test_a_write_beside_the_block_is_reported(run_consumer, caplog):
             assert report or not caplog.text
 
     assert run_consumer(test) == 64
+
+
+@pytest.mark.parametrize("stack", [one for one in STACKS.args[1] if one.layer is stacks.Driver and one.server == "sqlite"],
+                         ids=str)
+def test_a_write_after_a_skipped_block_is_reported_on_sqlite(run_consumer, caplog):
+    async def test(layer, guard, account):
+        for is_declared, report in (True, ""), (True, ""), (False, ""), (False, "logged"):
+            with expect_report(report, "the consumer test writes to", caplog):
+                async with consume(guard, layer, account):
+                    await layer.add(account, 1)
+            with assent.outside() if is_declared else contextlib.nullcontext():
+                await layer.add(account, 10)
+                await layer.end("commit")
+
+    assert run_consumer(test) == 41
+
+
+@pytest.mark.parametrize("stack", [stack for stack in STACKS.args[1] if stack.server == "mariadb"], ids=str)
+def test_a_caught_failure_of_an_increment_is_reported(run_consumer, caplog):
+    async def test(layer, guard, account):
+        with expect_report("logged", "subtracted from no row of account", caplog):
+            async with consume(guard, layer, account):
+                await layer.add(account, 1)
+                with pytest.raises(Exception, match="missing"):
+                    await layer.execute("update account set balance = balance - missing")
+
+    assert run_consumer(test) == 1
+
+
+@DJANGO
+def test_an_object_that_outlives_a_rollback_is_reported(run_consumer, caplog):
+    async def test(layer, guard, account):
+        row = stacks.DjangoAccount.objects.using("bank").get(id=account)
+        for amount, fails, report in (1, True, ""), (0, False, ""), (1, True, ""), (1, False, "logged"):
+            with expect_report(report, "a block that has rolled back", caplog), contextlib.suppress(KeyError):
+                with guard.consume("bank", {"id": secrets.token_hex(8)}, consumer="credits"):
+                    row.balance += amount
+                    row.save()
+                    if fails:
+                        raise KeyError
+
+    assert run_consumer(test) == 3
 
 
 @DJANGO

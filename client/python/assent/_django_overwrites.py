@@ -1,7 +1,9 @@
 """Shows Django's loads and saves to `_overwrites`.  This module replaces two methods when it is imported."""
 
 import copy
+import decimal
 import functools
+import weakref
 from collections.abc import Collection, Iterable, Sequence
 from typing import Any
 
@@ -12,8 +14,14 @@ from django.db.models.signals import pre_save
 from ._call_sites import early_loads
 from ._local import find_overwrites
 from ._overwrites import ROWS_MAX, RowKey, is_comparable
-from ._scope import HandlerScope, current
+from ._scope import Block, HandlerScope, current, warn_once
 
+REUSED = (
+    "a block changes and saves a {} that still has its changes of a block that has rolled back: load it in the block"
+)
+
+# By the state of an object that precedes the block which has last saved it: that block, and the object's numbers.
+saved: weakref.WeakKeyDictionary[object, tuple[Block, dict[str, object]]] = weakref.WeakKeyDictionary()
 load_instance = vars(Model)["from_db"].__func__
 update_in_bulk = QuerySet.bulk_update
 
@@ -44,6 +52,16 @@ def from_db(model: Any, db: str | None, field_names: Sequence[str], values: Sequ
     return load_instance(model, db, field_names, values, **options)
 
 
+def check_reuse(instance: Any, is_early: bool) -> None:
+    """A rollback does not restore an object's attributes."""
+    if is_early and isinstance(scope := current.get(), Block):
+        values = {name: value for name, value in vars(instance).items() if type(value) in (int, float, decimal.Decimal)}
+        block, earlier = saved.get(instance._state, (scope, values))
+        if block.has_failed and earlier != values:
+            warn_once(REUSED.format(type(instance).__name__))
+        saved[instance._state] = scope, values
+
+
 def check_save(sender: Any, instance: Any, using: str, update_fields: Collection[str] | None, **_: object) -> None:
     if current.get() is None:
         return
@@ -68,6 +86,7 @@ def check_save(sender: Any, instance: Any, using: str, update_fields: Collection
             rows = rows.select_for_update(no_key=wrapper.features.has_select_for_no_key_update)
         return next(iter(rows.values_list(*names)), None)
 
+    check_reuse(instance, is_early)
     if names and (is_early or overwrites.needs_check(key)):
         overwrites.compare(connections[using], key, [loaded[name] for name in names], read_row)
 

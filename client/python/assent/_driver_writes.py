@@ -1,7 +1,7 @@
 """Notices the writes that an application makes with a driver itself, on a connection other than those of its block.
 
 The frameworks' connections have hooks of their own.  Whether such a write commits is unknown, so it only causes a
-warning.  The classes of psycopg2 and sqlite3 cannot be changed.
+warning.  The classes of psycopg2 and sqlite3 cannot be changed, so only a consumer's own connection is watched.
 """
 
 import functools
@@ -11,9 +11,10 @@ from collections.abc import Callable
 from typing import Any
 
 from ._call_sites import check_consumer_write, consumers
+from ._database import Psycopg2
 from ._foreign import has_written
-from ._local import enlisted
-from ._scope import REMEDY, Block, Scope, current, is_incidental, warn_once
+from ._local import Local, enlisted
+from ._scope import REMEDY, Block, Scope, current, is_incidental, skipped_delivery, warn_once
 from ._unseen_writes import WRITE
 
 # By module: its classes, whose methods run the application's statements.
@@ -83,6 +84,30 @@ def watch_module(name: str) -> None:
     for kind in (getattr(sys.modules[name], one) for one in CLASSES[name]):
         for method in "execute", "executemany", *(("fetch", "fetchrow", "fetchval") if "asyncpg" in name else ()):
             setattr(kind, method, wrap_method(getattr(kind, method)))
+
+
+@functools.lru_cache(maxsize=100)
+def derive_cursor(base: type) -> type:
+    methods = {name: wrap_method(getattr(base, name)) for name in ("execute", "executemany")}
+    return base if hasattr(base, "_assent") else type(base.__name__, (base,), methods | {"_assent": None})
+
+
+def watch_consumer(local: Local, is_first: bool) -> None:
+    """Call it after a block of `consume()`.  A write after a repetition shows at SQLite's next block."""
+    if local.has_framework:
+        return
+    connection, changes = local.database.connection, local.database.count_changes()
+    if isinstance(local.database, Psycopg2) and isinstance(factory := connection.cursor_factory, type | None):
+        connection.cursor_factory = derive_cursor(factory or sys.modules["psycopg2.extensions"].cursor)
+    skipped_delivery.set(None if is_first or changes is None else (connection, changes))
+
+
+def check_consumer(local: Local) -> None:
+    """Call it before a block of `consume()`."""
+    if (skipped := skipped_delivery.get()) and skipped[0] is local.database.connection:
+        skipped_delivery.set(None)
+        if skipped[1] != local.database.count_changes():
+            check_consumer_write("a driver's connection")
 
 
 def watch_drivers() -> None:

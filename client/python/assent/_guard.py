@@ -11,6 +11,7 @@ from ._blocking import is_blocking, make_blocking, make_blocking_context, shield
 from ._call import ID_BYTES_MAX, Call, Request, make_scoped_key, parse_call, verify_signature
 from ._call_sites import compare_request, early_loads, is_unfinished, note_entry
 from ._database import ENDED, GUARD_TABLE, check_table_name
+from ._driver_writes import check_consumer, watch_consumer
 from ._errors import Error, Refused
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
 from ._held_blocks import announce_hold, await_held_blocks
@@ -308,7 +309,7 @@ class GuardedBlock:
         if has_work(scope) or local.driver_writes:
             if not scope.has_declared_work and any(one.kind == "write" and one.is_undone for one in scope.effects[-1]):
                 return functools.partial(warn_once, PARTLY_UNDONE)
-            return local.report_missed_rows if local.missed_tables else None
+            return local.report_missed_rows if local.missed else None
         if scope.has_declared_work or local.before_commit:
             return None
         if FIRST_STATES[self._call.op] != TRIED:
@@ -629,8 +630,9 @@ class AsyncGuard(BaseGuard):
         if is_connector(connection):
             raise TypeError("consume() takes a connection, not a function that opens one")
         call = parse_delivery(header := find_message_id(headers), consumer)
-        block = GuardedBlock(await open_local(connection), self._table, call)
+        block = GuardedBlock(local := await open_local(connection), self._table, call)
         block.is_delivered = True
+        check_consumer(local)
         is_unfinished.set(True)
         async with block.run(None, self._strict, None) as verdict:
             if verdict in REFUSALS:
@@ -639,6 +641,7 @@ class AsyncGuard(BaseGuard):
             early_loads.set({})
             yield verdict == "RUN"
         is_unfinished.set(False)
+        watch_consumer(local, verdict == "RUN")
 
 
 class Guard(BaseGuard):

@@ -21,14 +21,14 @@ from ._foreign import read_error_code
 from ._handler import current_handler
 from ._late_tasks import watch_connection
 from ._local_settings import LocalSettings
+from ._missed_rows import MissedRows, note_outside_result
 from ._overwrites import Overwrites
 from ._savepoints import Effect, Markers, find_scope, follow_savepoints, parse_savepoints
 from ._scope import Block, current, get_handler_scope, is_incidental, warn_once
 from ._sql_text import calls_routine, has_writing_clause
-from ._unseen_writes import INCREMENT, WRITE, TableUsage, check_outside_rows
+from ._unseen_writes import WRITE, TableUsage, check_outside_rows
 
 IN_USE = "another block is using the connection: give each thread or task one of its own, as from a pool"
-CONNECTIONS_MAX = 1000
 CLIENT_ERRORS = range(2000, 3000)  # of MariaDB and MySQL
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
 LATE_WRITE = (
@@ -37,13 +37,11 @@ LATE_WRITE = (
 )
 MISSED = (
     "a block has added to or subtracted from no row of {}, but commits its other work: check the update's number of "
-    "rows, and raise an exception.  If it may match none, run it in assent.outside()"
+    "rows, and let its error pass.  If it may match none, run it in assent.outside()"
 )
 
 # By the id of the driver's connection, the transactions of blocks.
 enlisted: dict[int, "Local"] = {}
-# For the other connections: the tables in which an increment of the open transaction has failed or matched no row.
-missed_increments: dict[int, set[str]] = {}
 
 
 def find_markers(driver: object) -> Markers | None:
@@ -54,20 +52,6 @@ def find_overwrites(driver: object) -> Overwrites | None:
     return None if (local := enlisted.get(id(driver))) is None else local.overwrites
 
 
-def note_increment(driver: object, sql: object, has_written: bool | None) -> None:
-    text = sql.lstrip()[:200].lower() if isinstance(sql, str) else ""
-    if text.startswith("rollback to"):  # the application has noticed it
-        missed_increments.pop(id(driver), None)
-    elif found := WRITE.match(text):
-        is_missed = found[0].startswith("update") and not has_written
-        if is_missed and INCREMENT.search(str(sql).lower().partition("where")[0]):
-            if len(missed_increments) >= CONNECTIONS_MAX:  # most have been closed
-                missed_increments.clear()
-            missed_increments.setdefault(id(driver), set()).add(found[1])
-        elif has_written and not found[0].startswith(("update", "delete")):  # the second half of an upsert
-            missed_increments.get(id(driver), set()).discard(found[1])
-
-
 def check_other_connection(driver: object, kind: str, name: object, sql: object, has_written: bool | None) -> None:
     """A framework has run `sql`.  Unless its connection is part of a block, it misses that block's writes.
 
@@ -75,8 +59,10 @@ def check_other_connection(driver: object, kind: str, name: object, sql: object,
     """
     is_other = id(driver) not in enlisted
     check_outside_rows(sql, has_written, is_other)
-    if is_other and (not has_written or missed_increments):
-        note_increment(driver, sql, has_written)
+    if is_other:
+        note_outside_result(driver, sql, has_written)
+    elif has_written is None:
+        enlisted[id(driver)].note_row_count(str(sql), None)
     if (scope := current.get()) is not None and scope.tables is not None and is_other:
         scope.tables.check_outside(f"{'postgresql' if kind == 'postgresql' else 'mysql'}:{name}")
     if has_written and is_other and (of_call := get_handler_scope()) and not is_incidental():
@@ -106,8 +92,7 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
             local.has_hidden_write and local.has_written
         ):  # a function's settings also affect later queries
             local.writing_transactions = local.transactions
-        if local.written_tables is not None or local.missed_tables or not is_write:
-            local.note_row_count(str(sql), is_write)
+        local.note_row_count(str(sql), is_write)
     if commands:
         if (markers := find_markers(driver)) is None:
             follow_savepoints(connection, label(), commands)
@@ -156,30 +141,24 @@ class Local:
         self.writing_transactions = 0  # the same up to its last write
         self.is_autocommit = False  # the sessions of such a handler need no commit(), so they get no savepoint
         self.written_tables: dict[str, bool] | None = None  # of a step or callback, with whether it has updated them
-        self.missed_tables: set[str] = set()  # those in which one of its updates has matched no row
+        self.missed = MissedRows()
         self.overwrites: Overwrites | None = None  # of a step or callback
         self._earlier_changes: int | None = None
         self.parent: Call | None = None  # a global transaction that may undo this one after its commit
         self.before_commit: dict[object, Callable[[], Awaitable[None]]] = {}  # they follow all other statements
 
-    def note_row_count(self, sql: str, is_write: bool) -> None:
-        """Except in a step, an update of no row counts only if it would have added to a value."""
-        if not (found := WRITE.match(sql.lstrip()[:200].lower())):
-            return
-        table, is_update, written = found[1], found[0].startswith("update"), self.written_tables
-        if not is_update and not found[0].startswith("delete"):  # the update was the first half of an upsert
-            self.missed_tables.discard(table)
-        if is_write or not is_update:
-            if written is not None:
-                written[table] = written.get(table) or is_update
-        elif written is None:
-            if INCREMENT.search(sql.lower().partition("where")[0]) and find_scope() is not None:
-                self.missed_tables.add(table)
-        elif "= null" not in sql.lower():  # as Django does for the references to a deleted row
-            self.missed_tables.add(table)
+    def note_row_count(self, sql: str, has_written: bool | None) -> None:
+        """`has_written` is None if the statement has failed."""
+        if has_written or self.written_tables is not None or find_scope() is not None:  # not in `outside()`
+            self.missed.note_result(sql, has_written)
+        written = self.written_tables
+        if written is not None and has_written is not None and (found := WRITE.match(sql.lstrip()[:200].lower())):
+            is_update = found[0].startswith("update")
+            if has_written or not is_update:
+                written[found[1]] = written.get(found[1]) or is_update
 
     def report_missed_rows(self) -> None:
-        for table in sorted(self.missed_tables):
+        for table in self.missed.list_tables():
             warn_once(MISSED.format(table))
 
     def watch_overwrites(self, overwrites: Overwrites) -> None:

@@ -21,7 +21,8 @@ from ._blocking import is_blocking, make_blocking, run
 from ._call import Call
 from ._database import Database, PostgreSql, list_classes
 from ._errors import Error, OutcomeUnknown
-from ._local import enlisted, missed_increments
+from ._local import enlisted
+from ._missed_rows import MissedRows, missed_outside
 from ._outbox_message import Message, create_message
 from ._outbox_prepared import Prepared, Preparer, requeue_all, submit_all
 from ._outbox_table import Denied, Sender, Table, read_table, stamp_rows
@@ -71,7 +72,7 @@ class Pending:
         """Call it before the commit.  The other transactions of a block's thread may be part of that block."""
         if (self.tables or self.prepared) and id(self.database.connection) not in enlisted:
             check_sent_messages(hooks, own)
-            for table in sorted(missed_increments.pop(id(self.database.connection), ())):
+            for table in missed_outside.pop(id(self.database.connection), MissedRows()).list_tables():
                 if (scope := current.get()) is None or not scope.is_deliberate:
                     warn_once(MISSED.format(table))
 

@@ -180,6 +180,10 @@ class Scope:
 
 
 current: contextvars.ContextVar[Scope | None] = contextvars.ContextVar("assent_scope", default=None)
+# SQLite's connection and its count of changes after `consume()` has skipped a message, until an `outside()`.
+skipped_delivery: contextvars.ContextVar[tuple[object, int] | None] = contextvars.ContextVar(
+    "assent_skipped_delivery", default=None
+)
 
 
 class Block(Scope):
@@ -667,6 +671,7 @@ def outside(*, independent: bool = False) -> Iterator[None]:
     scope = Scope(current.get())
     scope.is_deliberate, scope.tables = True, None if independent else scope.tables
     scope.is_independent, scope.refuses_all = independent, False
+    skipped_delivery.set(None)
     if scope.block is not None:
         scope.block.has_declared_work = True
     with enter_scope(scope):

@@ -32,41 +32,31 @@ def prepare_commit(transaction: SessionTransaction) -> None:
     transaction._prepare_impl()
 
 
-def listen_to_changes(listener: Callable[[Session], None]) -> None:
-    """No event of a session reports that one of its objects is changed or deleted."""
+def listen_to_changes(
+    on_change: Callable[[Session], None], on_detached: Callable[[Any], None], on_merge: Callable[[Any], None]
+) -> None:
+    """No event reports that an object is changed, deleted or merged.  The last two get the state of a detached one."""
 
-    def wrap(owner: type, name: str, find_session: Callable[[Any], Session | None]) -> None:
+    def follow(owner: type, name: str, listener: Callable[..., None]) -> None:
         original = getattr(owner, name)
 
         @functools.wraps(original)
-        def method(self: Any, /, *args: Any, **options: Any) -> None:
-            original(self, *args, **options)
-            if (session := find_session(self)) is not None:
-                listener(session)
+        def method(self: Any, first: Any, /, *args: Any, **options: Any) -> Any:
+            result = original(self, first, *args, **options)
+            listener(self, first)
+            return result
 
         setattr(owner, name, method)
 
-    wrap(InstanceState, "_modified_event", lambda state: state.session)
-    wrap(Session, "_delete_impl", lambda session: session)
+    def note_change(state: Any, _: object) -> None:
+        if (session := state.session) is not None:
+            on_change(session)
+        elif state.key is not None:
+            on_detached(state)
 
-
-def listen_to_detached(on_change: Callable[[Any], None], on_merge: Callable[[Any], None]) -> None:
-    """Both get the state of an object.  No event reports a change of any attribute, or a merge."""
-    modify, merge = InstanceState._modified_event, Session._merge
-
-    @functools.wraps(modify)
-    def note_change(state: Any, /, *args: Any, **options: Any) -> None:
-        modify(state, *args, **options)
-        if state.session_id is None and state.key is not None:
-            on_change(state)
-
-    @functools.wraps(merge)
-    def note_merge(session: Session, state: Any, /, *args: Any, **options: Any) -> Any:
-        on_merge(state)
-        return merge(session, state, *args, **options)
-
-    InstanceState._modified_event = note_change  # type: ignore[method-assign,assignment]
-    Session._merge = note_merge  # type: ignore[method-assign,assignment]
+    follow(InstanceState, "_modified_event", note_change)
+    follow(Session, "_delete_impl", lambda session, _: on_change(session))
+    follow(Session, "_merge", lambda _, state: on_merge(state))
 
 
 def listen_to_closing(listener: Callable[[Connection, Any], None]) -> None:

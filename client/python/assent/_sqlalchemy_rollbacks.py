@@ -16,7 +16,8 @@ from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
 from . import _sqlalchemy_overwrites  # noqa: F401  (for its listeners)
 from ._foreign import has_written, is_insert
 from ._handler import identify_caller
-from ._local import check_other_connection, enlisted, find_markers, finish_results, follow_statement, missed_increments
+from ._local import check_other_connection, enlisted, find_markers, finish_results, follow_statement
+from ._missed_rows import missed_outside
 from ._savepoints import Effect, Span, find_scope, record_effect
 from ._scope import Block, Enclosing, Scope, current, warn_once
 from ._sqlalchemy_hooks import (
@@ -26,7 +27,7 @@ from ._sqlalchemy_hooks import (
     is_autocommit,
 )
 from ._sqlalchemy_hooks import find_watch as find_connection_watch
-from ._sqlalchemy_internals import listen_to_changes, listen_to_closing, listen_to_detached, renew_savepoint
+from ._sqlalchemy_internals import listen_to_changes, listen_to_closing, renew_savepoint
 
 WATCH = "_assent_watch"  # of a SessionTransaction
 WRITERS_MAX = 8
@@ -215,8 +216,7 @@ def forget_detached(state: Any) -> None:
         scope.final_checks.pop(state, None)
 
 
-listen_to_changes(note_change)
-listen_to_detached(watch_detached, forget_detached)
+listen_to_changes(note_change, watch_detached, forget_detached)
 
 
 @event.listens_for(Session, "before_flush")
@@ -316,8 +316,8 @@ def record_write(connection: Connection, cursor: Any, sql: str, parameters: obje
 
 @event.listens_for(Engine, "begin")
 def forget_increments(connection: Connection) -> None:
-    if missed_increments:
-        missed_increments.pop(id(connection.connection.driver_connection), None)
+    if missed_outside:
+        missed_outside.pop(id(connection.connection.driver_connection), None)
 
 
 def check_results(connection: Connection, cursor: Any) -> None:

@@ -47,10 +47,10 @@ async def record_tables(declaration: Declaration, call: Call, local: Local, guar
 
 def check_missed_rows(declaration: Declaration, op: str, local: Local) -> None:
     """After a step or callback.  One that has left no write at all has been reported already."""
-    for table in sorted(local.missed_tables) if local.written_tables else ():
+    for table in local.missed.list_tables() if local.written_tables else ():
         warn_once(
             f"the {op} of the step {declaration.name} has matched no row of {table} in an update, but counts as done: "
-            "check the number of rows, and raise an exception.  List the user or tenant of a callback as context"
+            "check the number of rows, and let an error pass.  List the user or tenant of a callback as context"
         )
 
 

@@ -24,6 +24,7 @@ from ._declaration import MARK, RESULT, Declaration, Function, check_name
 from ._errors import Error, Refused
 from ._guard import REFUSALS, GuardedBlock, run_transaction
 from ._local import Local, is_connector, open_local
+from ._missed_rows import MissedRows
 from ._overwrites import Overwrites, RepeatableOverwrites, StaleRows
 from ._propagation import Key, read_keys
 from ._rows import Rows, create_identity, lock_confirms, read_identity
@@ -359,7 +360,7 @@ class Steps:
             work = await open_work(declaration, handle, deadline)
             block = GuardedBlock(work.local, self._table, make_plain(call), before_commit=before_commit)
             block.report_no_write = functools.partial(report_no_write, declaration, work)
-            work.local.written_tables = {}
+            work.local.written_tables, work.local.missed = {}, MissedRows(counts_all=True)
             if overwrites is not None:
                 work.local.watch_overwrites(overwrites)
             block.expects_change = declaration.expects_change()

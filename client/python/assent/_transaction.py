@@ -386,7 +386,7 @@ class BaseTransaction:
                 await self._check_tables(resource, local, is_nested)
         check_losses(self._scope)
         for _, _, local in self._members:
-            if local.missed_tables and self._has_work():
+            if local.missed and self._has_work():
                 local.report_missed_rows()
         self._committers = [self._members[index] for index in self._commit_order.arrange(is_nested)]
         for branch, _, local in self._committers if self._mode == "AT" else self._members:

@@ -37,13 +37,18 @@ def _choose_factory(factory: E | None, default: E, binds: Mapping[Any, tuple[str
 def _undo_inserts() -> Iterator[Callable[[Session], None]]:
     """The session's commit precedes the real one.  After a rollback, a retry must insert its new objects again."""
     inserted: weakref.WeakSet[Any] = weakref.WeakSet()
+    transactions: list[BaseTransaction] = []
+
+    def watch(session: Session) -> None:
+        transactions.append(session.info["assent"])
+        event.listen(session, "pending_to_persistent", lambda _, state: inserted.add(state), raw=True)
+
     try:
-        yield lambda session: event.listen(session, "pending_to_persistent", lambda _, one: inserted.add(one), raw=True)
-    except OutcomeUnknown:
-        raise
-    except BaseException:
-        for instance in [one for state in inserted if (one := state.object) is not None]:
-            make_transient(instance)
+        yield watch
+    except BaseException as error:
+        if not isinstance(error, OutcomeUnknown) and not any(tx._has_committed() for tx in transactions):
+            for instance in [one for state in inserted if (one := state.object) is not None]:
+                make_transient(instance)
         raise
 
 

@@ -1,0 +1,57 @@
+"""Finds the updates of a transaction that have failed or matched no row, although its other work commits."""
+
+from ._unseen_writes import INCREMENT, WRITE
+
+CONNECTIONS_MAX = 1000
+
+
+class MissedRows:
+    """Unless it `counts_all`, only an update that would have added to a value counts."""
+
+    def __init__(self, counts_all: bool = False) -> None:
+        self._counts_all = counts_all
+        self._unmatched: set[str] = set()
+        self._failed: dict[str, str] = {}  # by the statement, whose repetition may succeed: its table
+
+    def __bool__(self) -> bool:
+        return bool(self._unmatched or self._failed)
+
+    def note_result(self, sql: str, has_written: bool | None) -> None:
+        """`has_written` is None if the statement has failed."""
+        if (has_written and not self) or not (found := WRITE.match(sql.lstrip()[:200].lower())):
+            return
+        if has_written:
+            self._failed.pop(sql, None)
+        if not found[0].startswith(("update", "delete")):
+            if has_written is not None:  # the update was the first half of an upsert
+                self._unmatched.discard(found[1])
+        elif found[0].startswith("update") and not has_written and self._counts(sql.lower()):
+            if has_written is None:
+                self._failed[sql] = found[1]
+            else:
+                self._unmatched.add(found[1])
+
+    def _counts(self, sql: str) -> bool:
+        if self._counts_all:
+            return "= null" not in sql  # as Django does for the references to a deleted row
+        return INCREMENT.search(sql.partition("where")[0]) is not None
+
+    def list_tables(self) -> list[str]:
+        return sorted({*self._unmatched, *self._failed.values()})
+
+
+# By the id of a driver's connection that is part of no block, those of its open transaction.
+missed_outside: dict[int, MissedRows] = {}
+
+
+def note_outside_result(driver: object, sql: object, has_written: bool | None) -> None:
+    if not isinstance(sql, str) or (has_written and not missed_outside):
+        return
+    if (verb := sql.lstrip()[:11].lower()) == "rollback to":  # the application has noticed it
+        missed_outside.pop(id(driver), None)
+    elif missed := missed_outside.get(id(driver)):
+        missed.note_result(sql, has_written)
+    elif verb.startswith("update") and not has_written:
+        if len(missed_outside) >= CONNECTIONS_MAX:  # most have been closed
+            missed_outside.clear()
+        missed_outside.setdefault(id(driver), MissedRows()).note_result(sql, has_written)
