@@ -150,6 +150,15 @@ class ConsumerTest {
             (areNew ? ifAllNew : always).run();
         }
 
+        @Transactional
+        public void consumeBatch(Code... items) throws Exception {
+            for (Code item : items) {
+                if (Guard.consume(DataSourceUtils.getConnection(jdbc.getDataSource()), "credits", createId())) {
+                    item.run();
+                }
+            }
+        }
+
         @Transactional(noRollbackFor = IOException.class)
         public void decline(String id, int account) throws Exception {
             Guard.consume(DataSourceUtils.getConnection(jdbc.getDataSource()), "credits", id);
@@ -258,6 +267,21 @@ class ConsumerTest {
                 consumer.credit(-1);
             }, NOTHING));
             assertEquals(refuses ? 0 : 1, readBalance(database, account));
+        }
+
+        void checkBatch() {
+            int account = openAccount(database);
+            Code credit = () -> consumer.credit(account);
+            Code creditEntity = () -> consumer.creditEntity(account);
+            expectSilence(account, 6, () -> {
+                consumer.consume(createId(), credit, NOTHING);
+                consumer.consumeBatch(credit, credit);
+                consumer.consumeBatch(credit, creditEntity, creditEntity);
+            });
+            new Trial(consumer, database, false).expectReport("a message in a batch", () -> {
+                consumer.consume(createId(), credit, NOTHING);
+                consumer.consumeBatch(credit, NOTHING, credit);
+            });
         }
 
         void checkOutsideWrites() {
@@ -376,6 +400,7 @@ class ConsumerTest {
             trial.checkCorrectConsumers();
             trial.checkCheckedException();
             trial.checkEmptyEffects();
+            trial.checkBatch();
             trial.checkOutsideWrites();
             trial.checkSharedName();
             trial.checkClearedEntity();

@@ -434,6 +434,7 @@ class LibraryTest {
     void aStepWithAWriteOfNoRowIsReported() {
         Service.connect(POSTGRESQL).batchUpdate("create table coupon (n int primary key)", "insert into coupon values (1)");
         Code miss = () -> s.jdbc().update("update account set balance = 0 where id = -1");
+        assertWarns(s, "has run no statement", () -> runStep(() -> { }));
         assertWarns(s, "changed no row", () -> runStep(() -> List.of(write, miss).forEach(Shop::run)));
         assertWarns(s, "changed no row", () -> runStep(() -> s.jdbc().queryForList(
                 "with i as (insert into coupon values (1) on conflict do nothing returning 1) select count(*) from i")));

@@ -8,12 +8,16 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import assent.client.AssentClient;
 import assent.client.Guard;
+import assent.client.Tcc;
 import jakarta.persistence.EntityManager;
 import java.sql.SQLException;
+import java.time.Duration;
 import java.util.List;
 import java.util.UUID;
 import java.util.concurrent.FutureTask;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -98,6 +102,16 @@ class ListenerTest {
             }
         } finally {
             second.destroy();
+        }
+    }
+
+    @Test
+    void aTccThatGetsABranchTwiceIsReported() throws Exception {
+        try (ConfigurableApplicationContext context = start("");
+                Tcc tcc = context.getBean(AssentClient.class).beginTcc(UUID.randomUUID().toString(), Duration.ofMinutes(1))) {
+            String url = "http://127.0.0.1:" + Service.findFreePort();
+            assertEquals(List.of(0, 0, 1), Stream.of("first", "second", "first").map(name ->
+                    collectWarnings("assent.client", "This may be", () -> tcc.branch(name, url, url, 1)).size()).toList());
         }
     }
 

@@ -94,7 +94,6 @@ class ParticipantTest {
             new Situation("entityBefore", "compensate", null, 0, 0),
             new Situation("beforeCommit", "action", null, 1, 1),
             new Situation("afterCommit", "action", null, 2, 2),
-            new Situation("nothing", "action", null, 0, 0),
             new Situation("unguarded", "action", null, 2, 2));
 
     @EnableAutoConfiguration
@@ -326,6 +325,7 @@ class ParticipantTest {
                 boolean refuses = "refused".equals(list) || strict.equals("all") && situation.isRefusedByAll();
                 check(port, situation, doubtful && refuses, doubtful && !refuses);
             }
+            check(port, new Situation("nothing", "action", "has run no statement", 0, 0), false, !"intended".equals(list));
             checkFailedCallback(port);
             for (String client : List.of("template", "webClient")) {
                 checkRequest(port, client + "/POST", 200, List.of());
@@ -439,7 +439,7 @@ class ParticipantTest {
     private static List<String> callTwice(int port, String op, String path, int account) throws Exception {
         String xid = UUID.randomUUID().toString();
         if (op.equals("confirm")) {
-            call(port, xid, "try", "nothing", account);
+            call(port, xid, "try", "lookup", openAccount(POSTGRESQL));
         }
         return List.of(call(port, xid, op, path, account), call(port, xid, op, path, account));
     }

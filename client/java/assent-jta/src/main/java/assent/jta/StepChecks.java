@@ -95,6 +95,9 @@ final class StepChecks {
             step.doubt().warnUnlessRefused(DoubtfulWork.EMPTY_ACTIONS, "one of its writes has changed no row, but a rollback "
                     + "runs its entire compensation. Check the number of rows and throw, or let the compensation take the "
                     + "result");
+        } else if (step.doubt().expectsChange() && transaction.completion.branches().get(0).resource == resource
+                && !hasChangedRows()) {
+            step.doubt().noteNoStatement();
         }
         for (GlobalTransaction caller : step.listSuspended()) {
             Pool.Lease lease = caller.completion.findLease(resource);

@@ -65,6 +65,11 @@ final class GuardedWork {
         /** Whether it should change a row, and would be seen to. */
         private final boolean expectsWrite;
         private boolean hasWritten;
+        /** Since the latest message of a batch, and before any of the later ones. Otherwise the batch may only be collected. */
+        private boolean hasEntryWritten;
+        private boolean writesInTurn;
+        private boolean hasEmptyEntry;
+        private boolean usesEntities;
         private boolean isSuspended;
         private boolean hasLastCallback;
         /** Until that last callback. */
@@ -93,6 +98,15 @@ final class GuardedWork {
         @Override
         public void noteWrite() {
             hasWritten = true;
+            hasEntryWritten = true;
+        }
+
+        /** The transaction enters the guard for another message. An entity's change may be written much later. */
+        void noteNextEntry() {
+            writesInTurn |= hasEntryWritten;
+            hasEmptyEntry |= !hasEntryWritten;
+            usesEntities = usesEntities || !hasEntryWritten && hasChangedEntities();
+            hasEntryWritten = false;
         }
 
         @Override
@@ -165,6 +179,11 @@ final class GuardedWork {
             if (!refusesEmptyEffects()) {
                 checkChanges();
             }
+            if (expectsWrite && writesInTurn && !usesEntities && (hasEmptyEntry || !hasEntryWritten)) {
+                doubts.warn(DoubtfulWork.EMPTY_EFFECTS, Refusal.NEVER, "a message in a batch of " + method + " has changed no "
+                        + "row, but its guard row commits with the others, so a retry is skipped. If it has failed, let that "
+                        + "exception pass, or give each message a transaction of its own");
+            }
             if (watchesCallbacks && hasChangedEntities()) {
                 doubts.warn(DoubtfulWork.CLOSED_SESSIONS, Refusal.NEVER, "a callback has changed an entity after the commit of "
                         + method + ", so nothing writes that change. Make it in the effect, or with REQUIRES_NEW");
@@ -213,13 +232,15 @@ final class GuardedWork {
         return HAS_ENTITIES && ChangedSessions.hasChanges();
     }
 
-    void noteEntry(GuardEntry entry) {
+    /** Returns whether the statements of its work will be seen. */
+    boolean noteEntry(GuardEntry entry) {
         if (entry.mistake() != null) {
             doubts.report(DoubtfulWork.SHARED_GUARDS, Refusal.IF_LISTED, entry.mistake());
         }
         ThreadState thread = threads.get();
         boolean hasEnd = TransactionSynchronizationManager.isSynchronizationActive();
-        boolean isWatched = thread.hasSeenGuard && HandlerWatch.CURRENT.get() == HandlerWatch.NONE;
+        boolean isSeen = thread.hasSeenGuard;
+        boolean isWatched = isSeen && HandlerWatch.CURRENT.get() == HandlerWatch.NONE;
         thread.guardConnection = thread.hasSeenGuard ? thread.guardConnection : null;
         thread.hasSeenGuard = false;
         if (GuardEntry.isDelivery(entry.call())) {
@@ -230,7 +251,10 @@ final class GuardedWork {
         if (entry.runs() && hasEnd && (thread.open == null || !thread.open.isCurrent())) {
             thread.open = new Work(entry, isWatched && entry.call().op().matches("action|try"));
             TransactionSynchronizationManager.registerSynchronization(thread.open);
+        } else if (entry.runs() && hasEnd) {
+            thread.open.noteNextEntry();
         }
+        return isSeen;
     }
 
     /** {@link LostUpdates} needs that too, or its comparison would read a snapshot instead of locking the row. */

@@ -53,7 +53,10 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
     @Override
     public void noteEntry(GuardEntry entry) {
-        guardedWork.noteEntry(entry);
+        boolean isSeen = guardedWork.noteEntry(entry);
+        if (HandlerWatch.CURRENT.get() instanceof Handler handler) {
+            handler.isIdle = isSeen && entry.runs();
+        }
     }
 
     /** The thread's next statement runs on this connection, or on one that is known to be outside if it is null. */
@@ -80,6 +83,9 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         if (OwnSql.find() == OwnSql.GUARD) {
             return null;
         } else if (GuardScope.isSuspended()) {
+            if (HandlerWatch.CURRENT.get() instanceof Handler handler) {
+                handler.isIdle = false;
+            }
             return new SeparateWrite(DoubtfulWork.SEPARATE_WRITES, "an effect of the guard writes outside its transaction, as "
                     + "with REQUIRES_NEW. That write stays after a failure, and a retry repeats it. Write it in the same "
                     + "transaction", Refusal.BY_ALL, null);
@@ -143,6 +149,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         private Runnable flush;
         private SentRequests requests;
         private boolean hasEffectReturned;
+        /** Its effect runs on a connection that is watched, and has neither written apart nor sent a request. */
+        private boolean isIdle;
         private int guardStatus = 200;
 
         Handler(String route, String op) {
@@ -248,6 +256,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         @Override
         public void prepareCommit(Runnable pending) {
             hasEffectReturned = true;
+            isIdle &= !SentRequests.hasAny();
             if ((!hasWritten || !increments.isEmpty()) && TransactionSynchronizationManager.isSynchronizationActive()) {
                 flush = pending;
                 TransactionSynchronizationManager.registerSynchronization(this);
@@ -281,6 +290,10 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             } else if (hasRun) {
                 doubts.report(DoubtfulWork.EMPTY_ACTIONS, refusal, "the " + op + " at " + name + " has changed no row, unless a "
                         + "function has, but counts as done, so a rollback runs its compensation. Decline with Guard.Refusal");
+            } else if (isIdle && isAction()) {
+                doubts.warn(DoubtfulWork.EMPTY_ACTIONS, Refusal.NEVER, "the " + op + " at " + name + " has run no statement, but "
+                        + "counts as done. Load an entity within the effect, or its change is not written. Decline with "
+                        + "Guard.Refusal");
             }
         }
     }

@@ -24,6 +24,9 @@ public interface Doubt {
     /** After its method: whether that has returned a value, by which it may have declined. */
     boolean hasReturnedValue();
 
+    /** It {@link #expectsChange}, but has run no statement. */
+    void noteNoStatement();
+
     /** It sends a request that may change data to a listed service, but without a transaction. */
     void noteOutsideCall(String origin);
 }

@@ -5,6 +5,7 @@ import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.Doubt;
 import assent.jta.internal.DoubtPolicy;
+import assent.spring.web.SentRequests;
 import java.lang.System.Logger.Level;
 import java.util.List;
 import java.util.Set;
@@ -88,6 +89,15 @@ final class Doubts {
         @Override
         public boolean hasReturnedValue() {
             return hasReturnedValue;
+        }
+
+        @Override
+        public void noteNoStatement() {
+            if (!SentRequests.hasAny()) {
+                jta.doubtPolicy().warn(DoubtfulWork.EMPTY_ACTIONS, DoubtPolicy.Refusal.NEVER, "the step " + step.name + " has "
+                        + "run no statement, but counts as done. Load an entity within the step, or its change is not written. "
+                        + "Declare alwaysCompensate for an effect elsewhere");
+            }
         }
 
         @Override

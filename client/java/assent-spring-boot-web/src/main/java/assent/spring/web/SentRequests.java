@@ -32,6 +32,11 @@ public final class SentRequests implements AutoCloseable {
         INNERMOST.get().authorities.add(AssentPropagation.removeUser(String.valueOf(uri.getRawAuthority())));
     }
 
+    /** Of the thread's innermost watch. */
+    public static boolean hasAny() {
+        return INNERMOST.get() != null && !INNERMOST.get().authorities.isEmpty();
+    }
+
     /** Passes the host and port of each service. */
     public void report(Consumer<String> reporter) {
         authorities.forEach(reporter);
