@@ -291,7 +291,8 @@ struct sm_work {
     /* Of a branch at a resource manager of Seata's clients: when a database that does not know the branch
      * (any more) has certainly finished it. */
     int64_t forgotten_us;
-    bool late; /* it is taken back because its time was over */
+    bool late;             /* it is taken back because its time was over */
+    bool action_succeeded; /* of a compensation */
     /* Of a try that a service makes for a branch at a database: the name to prepare the branch under.
      * Of a branch that the orphan scan finishes: the name that it found.  Else empty. */
     struct assent_bytes prepared_id;

@@ -243,7 +243,7 @@ bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes
     out->style = t->style;
     out->first = out->attempt == 0 && (out->op == SM_OP_ACTION || out->op == SM_OP_TRY) &&
                  (out->ordinal == 0 || t->pending == t->branches);
-    out->keep_result = false;
+    out->keep_result = out->action_succeeded = false;
     out->result = NULL;
     out->n_sources = 0;
     out->signing_key = (struct assent_bytes){NULL, 0};
@@ -264,6 +264,11 @@ bool sm_work_load_if_small(struct sm *sm, struct sm_work_cursor *c, size_t bytes
     out->payload = plan.payload;
     out->content = plan.content;
     load_results(w, &plan, out);
+    if (out->op == SM_OP_COMPENSATE) {
+        struct branch_progress progress;
+        branch_progress_load(w->txn, out->xid, out->ordinal, t, &plan, &progress);
+        out->action_succeeded = progress.action == SM_OUTCOME_SUCCESS;
+    }
     out->statements = plan.statements;
     out->business_data = plan.business_data;
     out->service_tries = plan.url[SM_OP_TRY].size > 0 && plan.statements.size == 0;
