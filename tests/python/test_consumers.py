@@ -284,6 +284,32 @@ def test_a_change_of_a_detached_object_is_reported(run_consumer, caplog):
     assert run_consumer(test) == 2
 
 
+@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "psycopg", "postgresql")], ids=str)
+def test_a_reload_that_drops_a_change_is_reported(run_consumer, caplog):
+    async def test(layer, guard, account):
+        session = layer.handle
+        for method, flushes in ("refresh", True), ("expire_all", True), ("refresh", False), ("expire_all", False):
+            with expect_report("" if flushes else "logged", f"{method}() has dropped", caplog):
+                async with consume(guard, layer, secrets.token_hex(8)):
+                    await layer.execute(f"update account set balance = balance + 1 where id = '{account}'")
+                    (row := session.get(stacks.Account, account)).balance += 10
+                    if flushes:
+                        session.flush()
+                    session.refresh(row) if method == "refresh" else session.expire_all()
+
+    assert run_consumer(test) == 24
+
+
+@DJANGO
+def test_the_name_of_the_header_has_any_case(run_consumer):
+    async def test(layer, guard, account):
+        for name in "Assent-Message-Id", "assent-message-id":
+            with guard.consume("bank", {name: account, "id": name}, consumer="credits"):
+                await layer.add(account, 1)
+
+    assert run_consumer(test) == 1
+
+
 @pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "asyncpg", "postgresql")], ids=str)
 def test_a_task_that_writes_after_its_block_is_reported(run_consumer, caplog):
     async def test(layer, guard, account):

@@ -8,7 +8,7 @@ import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 
 from ._blocking import is_blocking, make_blocking, make_blocking_context, shield
-from ._call import ID_BYTES_MAX, Call, Request, make_scoped_key, parse_call, verify_signature
+from ._call import ID_BYTES_MAX, Call, Request, make_scoped_key, parse_call, read_headers, verify_signature
 from ._call_sites import compare_request, early_loads, is_unfinished, note_entry
 from ._database import ENDED, GUARD_TABLE, check_table_name
 from ._driver_writes import check_consumer, watch_consumer
@@ -95,6 +95,14 @@ SENT_REQUEST = (
     "a guarded block has sent a request to {} and then failed.  Nothing undoes that request, and a repetition sends it "
     "again: use the outbox or a branch of its own, or send an idempotent request in assent.outside()"
 )
+NO_ACTION = (
+    "the guard skips the compensation of the branch {!r}, although its action has succeeded, so the rollback may leave "
+    "that work: enter the guard in the action too, on the same database"
+)
+NO_SENDER = (
+    "the guard reports that a message's transaction has not committed, but no message has been sent through this "
+    "database: the handler of `query_url` must use that of the sender"
+)
 FAILED_HOOK = (
     "a hook of branch %r of %r has failed after the commit, and a repeated call skips that hook and the later ones: "
     "write in the block itself, or send a message for an effect that must not be lost"
@@ -104,6 +112,7 @@ FAILED_HOOK = (
 contradicted: dict[tuple[str, str, str], None] = {}
 # The operations to which a handler has responded with ONGOING.  Only for these is it worth counting the writes.
 ongoing: set[str] = set()
+checked_tables: set[tuple[str, str]] = set()  # by `check_sender()`
 
 
 @contextlib.asynccontextmanager
@@ -144,6 +153,15 @@ async def enter_alone(connection: object, table: str, call: Call) -> str:
 async def query_outcome(connection: object, table: str, call: Call) -> str:
     """Return COMMITTED, or bar the call's local transaction and return ABORTED."""
     return await enter_alone(connection, table, dataclasses.replace(call, op="query"))
+
+
+async def check_sender(local: Local, table: str) -> None:
+    """The query may read the entire table, so it runs once for each database."""
+    if (key := (local.name_database(), table)) not in checked_tables:
+        checked_tables.add(key)
+        sql = f"select 1 from {table} where branch = '00' and state = ? limit 1"
+        if not await local.database.execute(sql, TRIED):
+            warn_once(NO_SENDER)
 
 
 async def finish_rows(local: Local, rows: Rows) -> bool:
@@ -516,14 +534,14 @@ def parse_key(key: str | bytes) -> bytes:
 
 def find_message_id(headers: Headers) -> object:
     named = dict(headers or {})
-    return named.get("Assent-Message-Id", named.get("id"))
+    return next((one for name, one in named.items() if str(name).lower() == "assent-message-id"), named.get("id"))
 
 
 def parse_delivery(found: object, consumer: str) -> Call:
     """A broker's message counts as an action whose xid is its id."""
     text = found.decode() if isinstance(found, bytes) else found
     if not isinstance(text, str):
-        raise ValueError("the message has no header `id`, so a repetition cannot be recognized")
+        raise ValueError("the message has no header `id` or `Assent-Message-Id`, which would reveal a repetition")
     for name, value, limit in ("the header `id`", text, ID_BYTES_MAX), ("consumer", consumer, ID_BYTES_MAX - 9):
         if not 0 < len(value.encode()) <= limit or re.search(r"[\x00-\x1f\x7f]", value):
             raise ValueError(f"{name} needs 1 to {limit} bytes without control characters")
@@ -597,6 +615,10 @@ class AsyncGuard(BaseGuard):
             uncommitted[source] = uncommitted.pop(None, self._is_strict)  # it replaces an earlier attempt
             async with block.run(note_commit, self._strict, handler) as verdict:
                 compare_request(call, verdict, request.target)
+                if verdict == "EMPTY" and read_headers(request).get("action") == "SUCCESS":
+                    warn_once(NO_ACTION.format(call.branch))
+                elif verdict == "ABORTED":
+                    await check_sender(local, self._table)
                 if handler is None and (outer is None or not outer.is_deliberate):
                     note_entry(call, verdict)
                 if verdict == "DUPLICATE":  # an earlier call has committed

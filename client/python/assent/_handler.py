@@ -23,11 +23,17 @@ from typing import Any, Literal, NamedTuple
 
 from ._blocking import is_blocking, run
 from ._errors import Refused
-from ._scope import Block, View, current, enter_scope, find_handler_scope, log, watch_call
+from ._scope import Block, View, current, enter_scope, find_handler_scope, log, warn_once, watch_call
 
 Result = Literal["SUCCESS", "ONGOING", "FAILURE", "ERROR"]  # after the last, the coordinator repeats the call
 # Returns the status and the body of a handler's result.  The body is bytes, or a value that is sent as JSON.
 Describe = Callable[[Any], tuple[int, object]]
+
+FINAL_OPS = "compensate", "cancel", "confirm"
+UNGUARDED = (
+    "a handler reports success for a {} without having entered the guard, so that work is never repeated: respond with "
+    "an error if it cannot be done yet, and leave it to the guard whether there is any"
+)
 
 
 class UnsuccessfulResponse(Exception):
@@ -148,6 +154,7 @@ class Handler:
         self._doubts: list[Callable[[], None]] = []
         self.view: View | None = None
         self.final: FinalResponse | None = None
+        self.op: str | None = None
 
     def can_hold(self) -> bool:
         """A block must end where it has run: a connection may belong to its thread."""
@@ -206,6 +213,8 @@ class Handler:
         self.result = result or "ERROR"
         if self.final is not None and not self.final.has_block and not self.has_returned:
             self.final.uncommitted[None] = False  # an exception has prevented the block
+        if result == "SUCCESS" and self.op in FINAL_OPS and self.final is not None and not self.final.has_block:
+            warn_once(UNGUARDED.format(self.op))
         for report in self._reports if result in ("FAILURE", "ERROR") else ():
             report()
         while self._doubts:
@@ -267,7 +276,8 @@ def wrap_view(view: Callable[..., Any], get_handler: Callable[[], Handler | None
             return view(*args, **options)
         handler.view = known
         requests = (one for one in (*args, *options.values()) if type(one).__module__ == "assent._call")
-        handler.final = next((one._response for one in requests if hasattr(one, "_response")), None)
+        if request := next((one for one in requests if hasattr(one, "_response")), None):
+            handler.final, handler.op = request._response, request.headers.get("Assent-Op")
         return handler.call(functools.partial(view, *args, **options))
 
     @functools.wraps(view)

@@ -11,7 +11,7 @@ class MissedRows:
     def __init__(self, counts_all: bool = False) -> None:
         self._counts_all = counts_all
         self._unmatched: set[str] = set()
-        self._failed: dict[str, str] = {}  # by the statement, whose repetition may succeed: its table
+        self._failed: set[str] = set()
 
     def __bool__(self) -> bool:
         return bool(self._unmatched or self._failed)
@@ -20,16 +20,11 @@ class MissedRows:
         """`has_written` is None if the statement has failed."""
         if (has_written and not self) or not (found := WRITE.match(sql.lstrip()[:200].lower())):
             return
-        if has_written:
-            self._failed.pop(sql, None)
         if not found[0].startswith(("update", "delete")):
             if has_written is not None:  # the update was the first half of an upsert
                 self._unmatched.discard(found[1])
         elif found[0].startswith("update") and not has_written and self._counts(sql.lower()):
-            if has_written is None:
-                self._failed[sql] = found[1]
-            else:
-                self._unmatched.add(found[1])
+            (self._failed if has_written is None else self._unmatched).add(found[1])
 
     def _counts(self, sql: str) -> bool:
         if self._counts_all:
@@ -37,7 +32,7 @@ class MissedRows:
         return INCREMENT.search(sql.partition("where")[0]) is not None
 
     def list_tables(self) -> list[str]:
-        return sorted({*self._unmatched, *self._failed.values()})
+        return sorted(self._unmatched | self._failed)
 
 
 # By the id of a driver's connection that is part of no block, those of its open transaction.

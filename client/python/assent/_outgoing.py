@@ -167,6 +167,10 @@ def is_within(url: httpx.URL, service: httpx.URL) -> bool:
     return is_same_origin and f"{url.path}/".startswith(f"{service.path.rstrip('/')}/")
 
 
+def is_alias(url: httpx.URL, service: httpx.URL) -> bool:
+    return url.port == service.port and {url.host, service.host} == {"localhost", "127.0.0.1"}
+
+
 class Services:
     """Those whose requests a client makes part of the transaction."""
 
@@ -215,6 +219,8 @@ class Services:
                 scope.tx._accept_vote(repeated)
             if may_write and scope.tx is not None and scope.step is None:
                 warn_or_refuse(scope, UNLISTED, is_due=True)
+            elif scope.tx is not None and any(is_alias(url, service) for service in self._urls):
+                warn_once(UNLISTED)
             return None
         if (tx := scope.tx) is None:
             name = message.name_service()

@@ -37,6 +37,8 @@ DETACHED = (
     "a block has changed a {} that belongs to no session, so nothing writes that change: load it with the block's "
     "session, or change it for display in assent.outside()"
 )
+NAMES = "attribute_names"
+DROPPED = "{}() has dropped the change of an object, but its block commits: flush first, or expire() that object"
 UNCOMMITTED = (
     "a session that is not part of the block has uncommitted changes at its end: join it, or declare a deliberate "
     "write by beginning it in assent.outside()"
@@ -282,6 +284,24 @@ def wrap_async_close(original: Callable[..., Any]) -> Callable[..., Any]:
 
 for method_name in {"close", "reset"} & vars(Session).keys():
     setattr(Session, method_name, wrap_close(vars(Session)[method_name]))
+
+
+def wrap_reload(original: Callable[..., None]) -> Callable[..., None]:
+    """The event `expire` follows the loss of the changes.  `expire()` of one object is the way to discard them."""
+
+    @functools.wraps(original)
+    def reload(session: Session, /, *args: Any, **options: Any) -> None:
+        if isinstance(scope := current.get(), Block) and scope.is_open and len(args) < 2 and not options.get(NAMES):
+            changed = session.dirty
+            if any(one in changed and session.is_modified(one) for one in args or changed):
+                scope.warn_before_commit(DROPPED.format(original.__name__))
+        original(session, *args, **options)
+
+    return reload
+
+
+for method_name in "refresh", "expire_all":
+    setattr(Session, method_name, wrap_reload(vars(Session)[method_name]))
 
 
 @functools.cache

@@ -1,0 +1,58 @@
+"""A call that finds no guard row although its work has been done is reported."""
+import contextlib
+import sqlite3
+
+import flask
+import httpx
+import pytest
+import servers
+from stacks import expect_report
+from test_guard import UNSIGNED, get_status, make_request
+
+import assent
+import assent.flask
+import assent.httpx
+from assent import _guard
+
+
+@pytest.fixture
+def connection():
+    with contextlib.closing(sqlite3.connect(":memory:", check_same_thread=False)) as opened:
+        UNSIGNED.create_table(opened)
+        yield opened
+
+
+@pytest.mark.parametrize("status, report", [(200, "logged"), (409, "")])
+def test_a_skipped_compensation_of_a_successful_action(assent_client, connection, caplog, status, report):
+    def respond(request):
+        return (int(request.target[1:]) if request.target != "/undo" else get_status(UNSIGNED, connection, request)), b""
+
+    with servers.serve(respond) as url, expect_report(report, "although its action has succeeded", caplog):
+        steps = [assent.Step(f"{url}/{status}", f"{url}/undo"), assent.Step(f"{url}/409")]
+        assert assent_client.state(assent_client.saga(steps).xid, wait=60).status == "ROLLED_BACK"
+
+
+@pytest.mark.parametrize("has_sent, report", [(False, "logged"), (True, "")])
+def test_a_query_at_a_database_without_messages(connection, caplog, monkeypatch, has_sent, report):
+    monkeypatch.setattr(_guard, "checked_tables", set())
+    if has_sent:
+        connection.execute("insert into assent_branch (xid, branch, state, token) values ('earlier', '00', 1, 0)")
+        connection.commit()
+    with expect_report(report, "no message has been sent through", caplog):
+        assert get_status(UNSIGNED, connection, make_request("query", "order")) == 409
+
+
+@pytest.mark.parametrize("op, status, report", [("compensate", 200, "logged"), ("compensate", 503, ""), ("action", 200, "")])
+def test_a_success_before_the_guard(caplog, op, status, report):
+    app = flask.Flask(__name__)
+    app.post("/")(assent.flask.participant(lambda request: ("no such order", status)))
+    with expect_report(report, "without having entered the guard", caplog):
+        assert app.test_client().post("/", headers=make_request(op, "order").headers).status_code == status
+
+
+@pytest.mark.parametrize("host, report", [("localhost", "logged"), ("rates.test", "")])
+def test_a_get_to_another_name_of_a_listed_service(assent_client, caplog, host, report):
+    transport = httpx.MockTransport(lambda request: httpx.Response(200))
+    http = assent.httpx.intercept(httpx.Client(transport=transport), ["http://127.0.0.1:8000"], key="k" * 32)
+    with expect_report(report, "not listed", caplog), assent_client.transaction():
+        http.get(f"http://{host}:8000/credit")
