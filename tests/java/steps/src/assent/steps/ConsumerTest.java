@@ -23,6 +23,8 @@ import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
+import org.hibernate.FlushMode;
+import org.hibernate.Session;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.springframework.boot.WebApplicationType;
@@ -87,6 +89,14 @@ class ConsumerTest {
                 entities.detach(entity);
             }
             entities.clear();
+        }
+
+        @Transactional
+        public void creditUnwritten(int account, int amount, boolean isManual) {
+            Session session = entities.unwrap(Session.class);
+            session.setDefaultReadOnly(!isManual);
+            session.setHibernateFlushMode(isManual ? FlushMode.MANUAL : FlushMode.AUTO);
+            entities.find(Shop.Account.class, account).balance += amount;
         }
 
         public void undo(Code work) throws Exception {
@@ -339,6 +349,11 @@ class ConsumerTest {
             int account = openAccount(database);
             expectSilence(account, 1, () -> consumer.creditAndClear(account, "flush"));
             expectSilence(account, 1, () -> consumer.creditAndClear(account, "detach"));
+            for (boolean isManual : List.of(false, true)) {
+                expectSilence(account, 1, () -> consumer.creditUnwritten(account, 0, isManual));
+                new Trial(consumer, database, false).expectReport(isManual ? "was not flushed" : "loaded as read-only",
+                        () -> consumer.creditUnwritten(account, 1, isManual));
+            }
             expectReport("has dropped the change", () -> consumer.creditAndClear(account, ""));
         }
 

@@ -32,6 +32,7 @@ import org.springframework.boot.autoconfigure.AutoConfigurationPackage;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.autoconfigure.ImportAutoConfiguration;
 import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.cache.annotation.Cacheable;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Lazy;
@@ -163,6 +164,16 @@ class DeclarationTest {
             self.take(count > 0 ? this.hashCode() * 2L : count);
             LongConsumer later = self::take;
             later.accept(count);
+        }
+    }
+
+    static class Cached {
+        @Cacheable("debits")
+        @SagaStep(compensate = "give")
+        public void take() {
+        }
+
+        void give() {
         }
     }
 
@@ -335,6 +346,15 @@ class DeclarationTest {
                         c -> c.registerBean(DataSource.class, () -> new DriverManagerDataSource(POSTGRESQL)))),
                 refuse("the application has its own", add(Base.class).andThen(c -> c.registerBean(
                         PlatformTransactionManager.class, () -> new JdbcTransactionManager(c.getBean(DataSource.class))))));
+    }
+
+    @Test
+    void aCachedStepIsReported() {
+        try (GenericApplicationContext context = (GenericApplicationContext) start(add(Base.class))) {
+            context.registerBean(Cached.class);
+            assertTrue(StepsTest.collectWarnings("assent.spring", "This may be", () -> context.getBean(Cached.class)).toString()
+                    .contains("is @Cacheable"));
+        }
     }
 
     @Test

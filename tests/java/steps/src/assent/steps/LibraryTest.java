@@ -201,6 +201,19 @@ class LibraryTest {
 
         public void unsort(int script, SortedSet<String> names) {
         }
+
+        @SagaStep(compensate = "refund")
+        public void charge(int script, Quote price) {
+            Shop.runScript(script);
+        }
+
+        public void refund(int script, Quote price) {
+        }
+    }
+
+    static class Quote {
+        transient int fee;
+        transient int hash;
     }
 
     @CacheNamespace
@@ -671,6 +684,24 @@ class LibraryTest {
             assertEquals(commits ? List.of() : List.of(tcc.xid()), StepsTest.collectWarnings("assent.client", "The saga",
                     () -> s.run(commits, () -> tcc.commit(Duration.ZERO))));
         }
+    }
+
+    @Test
+    void aLostTransientValueIsReported() {
+        for (int fee = 0; fee < 2; fee++) {
+            Quote price = new Quote();
+            price.fee = fee;
+            price.hash = 7;
+            assertEquals(fee, StepsTest.collectWarnings("assent.spring", "This may be",
+                    () -> s.run(true, () -> steps.charge(store(write), price))).size());
+        }
+    }
+
+    @Test
+    void aGetToAnotherNameOfAListedServiceIsReported() {
+        String url = s.url.replace("127.0.0.1", "localhost") + "/missing";
+        assertEquals(1, StepsTest.collectWarnings("assent.spring", "A request to {0} takes no part",
+                () -> s.run(true, () -> s.context.getBean(RestTemplate.class).getForEntity(url, String.class))).size());
     }
 
     @Test

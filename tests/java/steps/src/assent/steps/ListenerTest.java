@@ -12,9 +12,12 @@ import assent.client.AssentClient;
 import assent.client.Guard;
 import assent.client.Tcc;
 import jakarta.persistence.EntityManager;
+import java.lang.reflect.Field;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
+import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.FutureTask;
 import java.util.stream.Stream;
@@ -29,6 +32,7 @@ import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
@@ -112,6 +116,36 @@ class ListenerTest {
             String url = "http://127.0.0.1:" + Service.findFreePort();
             assertEquals(List.of(0, 0, 1), Stream.of("first", "second", "first").map(name ->
                     collectWarnings("assent.client", "This may be", () -> tcc.branch(name, url, url, 1)).size()).toList());
+        }
+    }
+
+    @Test
+    void aMissingGuardRowIsReported() throws Exception {
+        Service.connect(POSTGRESQL).execute("create schema without_messages");
+        Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL + "&currentSchema=without_messages"));
+        guard.createTable();
+        Map.of("compensate ", "", "compensate SUCCESS", "its action has succeeded", "query ", "no message has been sent")
+                .forEach((call, text) -> {
+                    Map<String, String> headers = Map.of("Assent-Xid", UUID.randomUUID().toString(), "Assent-Branch", "00",
+                            "Assent-Op", call.split(" ")[0], "Assent-Action", call.split(" ", -1)[1]);
+                    List<String> warnings = collectWarnings("assent.client", "This may be",
+                            () -> guard.handle("POST", "/", headers::get, null, (connection, same) -> { }));
+                    assertEquals(text.isEmpty() ? List.of() : List.of(true),
+                            warnings.stream().map(each -> each.contains(text)).toList(), call);
+                });
+    }
+
+    @Test
+    void anIdThatIsNotTheClustersIsReported() throws Exception {
+        Field warned = Class.forName("assent.client.CallSites").getDeclaredField("WARNED");
+        warned.setAccessible(true);
+        ((Set<?>) warned.get(null)).clear();
+        Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL));
+        guard.createTable();
+        for (String version : List.of("8", "4")) {
+            String id = new StringBuilder(UUID.randomUUID().toString()).replace(14, 15, version).toString();
+            assertEquals(version.equals("4"), collectWarnings("assent.client", "This may be",
+                    () -> guard.consume("credits", id, (connection, call) -> { })).toString().contains("no Assent-Message-Id"));
         }
     }
 

@@ -326,6 +326,7 @@ class ParticipantTest {
                 check(port, situation, doubtful && refuses, doubtful && !refuses);
             }
             check(port, new Situation("nothing", "action", "has run no statement", 0, 0), false, !"intended".equals(list));
+            check(port, new Situation("unguarded", "compensate", "without having entered", 2, 2), false, !"intended".equals(list));
             checkFailedCallback(port);
             for (String client : List.of("template", "webClient")) {
                 checkRequest(port, client + "/POST", 200, List.of());

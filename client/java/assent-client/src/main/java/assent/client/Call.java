@@ -22,6 +22,7 @@ public final class Call {
     private final String branch;
     private final String op;
     private final long token;
+    private boolean followsSuccess;
 
     Call(String namespace, String xid, String incarnation, String branch, String op, long token) {
         this.namespace = namespace;
@@ -56,8 +57,10 @@ public final class Call {
         }
         UnaryOperator<String> id =
                 encoding.isEmpty() ? raw : name -> URLDecoder.decode(raw.apply(name), StandardCharsets.UTF_8);
-        return new Call(id.apply("Assent-Namespace"), id.apply("Assent-Xid"), incarnation, id.apply("Assent-Branch"),
+        Call call = new Call(id.apply("Assent-Namespace"), id.apply("Assent-Xid"), incarnation, id.apply("Assent-Branch"),
                 raw.apply("Assent-Op"), token.isEmpty() ? 0 : Long.parseLong(token));
+        call.followsSuccess = raw.apply("Assent-Action").equals("SUCCESS");
+        return call;
     }
 
     /** A broker's message counts as an action whose xid is the header {@code id}. */
@@ -95,6 +98,11 @@ public final class Call {
     /** The fencing token; 0 in an application's own try. */
     public long token() {
         return token;
+    }
+
+    /** Whether it is a compensation whose action is known to have succeeded. */
+    boolean followsSuccess() {
+        return followsSuccess;
     }
 
     long beginToken() {

@@ -59,10 +59,20 @@ final class CallSites {
                 + (isDelivery && effect != null ? " with " + readFields(effect, values, true) : "");
         GuardEntry entry = new GuardEntry(call, verdict == Verdict.RUN, effect != null, methods,
                 compare(call, verdict, site, values.hashCode()));
-        if (!LocalTransaction.passToStarter(entry) && entry.mistake() != null && WARNED.add(entry.mistake())) {
-            LOG.log(Level.WARNING, "This may be a mistake: {0}", entry.mistake());
+        if (!LocalTransaction.passToStarter(entry) && entry.mistake() != null) {
+            warnOnce(entry.mistake());
+        }
+        if (verdict == Verdict.EMPTY && call.followsSuccess()) {
+            warnOnce("the guard skips the compensation at " + site + ", although its action has succeeded, so the rollback may "
+                    + "leave that work. Enter the guard in the action too, on the same database");
         }
         return verdict;
+    }
+
+    static void warnOnce(String mistake) {
+        if (WARNED.add(mistake)) {
+            LOG.log(Level.WARNING, "This may be a mistake: {0}", mistake);
+        }
     }
 
     /** From the innermost, up to the framework that has called them. */

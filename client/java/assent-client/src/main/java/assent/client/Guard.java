@@ -10,8 +10,11 @@ import java.sql.SQLTimeoutException;
 import java.sql.Statement;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Collections;
 import java.util.List;
 import java.util.Objects;
+import java.util.Set;
+import java.util.WeakHashMap;
 import java.util.function.UnaryOperator;
 import java.util.regex.Pattern;
 import javax.sql.DataSource;
@@ -29,6 +32,8 @@ public final class Guard {
     private static final Pattern MESSAGE_ID = Pattern.compile("[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}");
     private static final int KEY_BYTES_MIN = 16;
     private static final int QUERY_WAIT_SECONDS = 2;
+    private static final Set<DataSource> CHECKED_SOURCES =
+            Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
 
     private final DataSource dataSource;
     private final List<byte[]> keys;
@@ -181,12 +186,12 @@ public final class Guard {
      * @throws IllegalArgumentException with {@code assent.strict=true}, if another kind of id is repeated
      */
     public boolean consume(String consumer, String id, Effect effect) throws SQLException {
-        return consumeMessage(consumer, name -> id, effect) || reportRepetition(consumer, id);
+        return checkId(consumeMessage(consumer, name -> id, effect), consumer, id);
     }
 
     /** The same in the caller's open transaction: do the work only if this returns true. */
     public static boolean consume(Connection connection, String consumer, String id) throws SQLException {
-        return consumeMessage(connection, consumer, name -> id) || reportRepetition(consumer, id);
+        return checkId(consumeMessage(connection, consumer, name -> id), consumer, id);
     }
 
     private static String findMessageId(UnaryOperator<String> headers) {
@@ -201,10 +206,15 @@ public final class Guard {
         return verdict == Verdict.RUN;
     }
 
-    /** Distinct events may share an id that their sender has chosen. Returns false. */
-    private static boolean reportRepetition(String consumer, String id) {
+    /** Distinct events may share an id that their sender has chosen, and Spring gives each delivery a new one. */
+    private static boolean checkId(boolean isFirst, String consumer, String id) {
         if (MESSAGE_ID.matcher(id).matches()) {
-            return false;
+            return isFirst;
+        } else if (isFirst) {
+            CallSites.warnOnce("Guard.consume() has got an id that is no Assent-Message-Id. If it changes with each delivery, as "
+                    + "MessageHeaders.getId() does, a redelivery is handled again. Pass that header, or give another "
+                    + "producer's id to Guard.consumeMessage()");
+            return true;
         }
         String problem = consumer + " has handled the id " + id + " before, but that is no Assent-Message-Id, so this may be "
                 + "another event: pass the message's headers to Guard.consumeMessage()";
@@ -252,7 +262,15 @@ public final class Guard {
 
     private int answerQuery(Call call) throws SQLException {
         try {
-            return hasCommitted(call) ? 200 : 409;
+            if (hasCommitted(call)) {
+                return 200;
+            }
+            if (CHECKED_SOURCES.add(dataSource) && !LocalTransaction.run(dataSource,
+                    (connection, fenced) -> new GuardRows(connection, call, null, 0).hasSentMessage())) {
+                CallSites.warnOnce("the guard reports that a message's transaction has not committed, but no message has been "
+                        + "sent through this database. The handler of the query's URL must use that of the sender");
+            }
+            return 409;
         } catch (SQLException e) {
             if (e instanceof SQLTimeoutException || "57014".equals(e.getSQLState())) {
                 return 425; // the sender's transaction is still running

@@ -135,6 +135,12 @@ final class GuardRows {
         return row.found && (row.state == TRIED || row.state == CONFIRMED);
     }
 
+    /** Whether a {@link Message} has ever committed here. It may read the entire table. */
+    boolean hasSentMessage() throws SQLException {
+        return run(statement -> statement.getResultSet().next(),
+                "select 1 from assent_branch where branch = '00' and state = ? limit 1", TRIED);
+    }
+
     /** Like {@link #enter}, but {@code RUN} negates the state, so that a commit during the work does not record it as done. */
     Verdict enterUnfinished() throws SQLException {
         sign = -1;

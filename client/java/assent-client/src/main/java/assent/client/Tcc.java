@@ -1,20 +1,15 @@
 package assent.client;
 
 import com.fasterxml.jackson.databind.JsonNode;
-import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.Collections;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.Set;
-import java.util.concurrent.atomic.AtomicBoolean;
 
 /** A TCC transaction whose tries the application makes. Closing it before a commit rolls it back. */
 public final class Tcc implements AutoCloseable {
-    private static final System.Logger LOG = System.getLogger("assent.client");
-    private static final AtomicBoolean WARNED = new AtomicBoolean();
-
     private final Set<String> names = Collections.synchronizedSet(new HashSet<>());
     private final AssentClient client;
     private final String xid;
@@ -37,10 +32,9 @@ public final class Tcc implements AutoCloseable {
         Step.requireUrl("cancelUrl", cancelUrl);
         client.post("/transaction/branch", Json.object(
                 "xid", xid, "branch", name, "confirmUrl", confirmUrl, "cancelUrl", cancelUrl, "payload", payload));
-        if (!names.add(name) && !WARNED.getAndSet(true)) {
-            LOG.log(Level.WARNING, "This may be a mistake: the TCC {0} has got the branch {1} twice, so the guard skips its "
-                    + "second try. Give each piece of work a name of its own, and repeat a try with the headers that it had",
-                    xid, name);
+        if (!names.add(name)) {
+            CallSites.warnOnce("Tcc.branch() has got the same name twice, so the guard skips the second try. Give each piece of "
+                    + "work a name of its own, and repeat a try with the headers that it had");
         }
         Map<String, String> headers = new LinkedHashMap<>();
         headers.put("Assent-Encoding", "percent");

@@ -17,8 +17,9 @@ import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
- * Reports a transaction that commits after {@code EntityManager.clear()} has dropped a change. Hibernate announces that only
- * afterwards, so the entities are remembered when they are loaded. This class is loaded only if Hibernate is present.
+ * Reports a transaction that commits after {@code EntityManager.clear()} has dropped a change, or without the change of an entity
+ * that is read-only or needs a manual flush. Hibernate announces neither in time, so the entities are remembered when they are
+ * loaded. This class is loaded only if Hibernate is present.
  */
 final class ClearedEntities implements TransactionSynchronization {
     /** A batch clears its session to save memory. */
@@ -27,7 +28,12 @@ final class ClearedEntities implements TransactionSynchronization {
     private final DoubtPolicy doubts;
     private final SessionImplementor session;
     private final Map<Object, EntityEntry> loaded = new IdentityHashMap<>(4);
+    /** Hibernate keeps no values of these. */
+    private final Map<Object, Loaded> readOnlyLoads = new IdentityHashMap<>(0);
     private String dropped;
+
+    private record Loaded(EntityEntry entry, Object[] values) {
+    }
 
     private ClearedEntities(DoubtPolicy doubts, SessionImplementor session) {
         this.doubts = doubts;
@@ -38,13 +44,14 @@ final class ClearedEntities implements TransactionSynchronization {
         events.getEventListenerGroup(EventType.POST_LOAD).appendListener(event -> {
             ClearedEntities watch = find(event.getSession(), doubts);
             if (watch != null && watch.loaded.size() < ENTITIES_MAX) {
-                watch.loaded.put(event.getEntity(), watch.session.getPersistenceContextInternal().getEntry(event.getEntity()));
+                watch.noteLoad(event.getEntity());
             }
         });
         events.getEventListenerGroup(EventType.EVICT).appendListener(event -> {
             ClearedEntities watch = find(event.getSession(), doubts);
             if (watch != null) { // the application means to drop the changes of this one
                 watch.loaded.remove(event.getObject());
+                watch.readOnlyLoads.remove(event.getObject());
             }
         });
         events.getEventListenerGroup(EventType.CLEAR).appendListener(event -> {
@@ -55,11 +62,12 @@ final class ClearedEntities implements TransactionSynchronization {
         });
     }
 
-    /** Null unless the thread's transaction would write this session. */
+    /** Null unless the thread has a transaction that may write. */
     private static ClearedEntities find(SessionImplementor session, DoubtPolicy doubts) {
         if (session == null || !TransactionSynchronizationManager.isSynchronizationActive()
                 || !TransactionSynchronizationManager.isActualTransactionActive()
-                || session.getHibernateFlushMode() == FlushMode.MANUAL) {
+                || session.getHibernateFlushMode() == FlushMode.MANUAL
+                        && TransactionSynchronizationManager.isCurrentTransactionReadOnly()) {
             return null;
         }
         for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
@@ -72,19 +80,36 @@ final class ClearedEntities implements TransactionSynchronization {
         return watch;
     }
 
+    private void noteLoad(Object entity) {
+        EntityEntry entry = session.getPersistenceContextInternal().getEntry(entity);
+        loaded.put(entity, entry);
+        if (entry != null && entry.getStatus() == Status.READ_ONLY) {
+            readOnlyLoads.put(entity, new Loaded(entry, entry.getPersister().getValues(entity)));
+        }
+    }
+
     private void checkEntities() {
         loaded.forEach((entity, entry) -> {
-            if (entry != null && entry.getStatus() == Status.MANAGED && entry.getLoadedState() != null
-                    && hasChanged(entity, entry)) {
+            if (isUnwritten(entity, entry)) {
                 dropped = entry.getEntityName();
             }
         });
         loaded.clear();
+        readOnlyLoads.clear();
+    }
+
+    private static boolean isUnwritten(Object entity, EntityEntry entry) {
+        return entry != null && entry.getStatus() == Status.MANAGED && entry.getLoadedState() != null
+                && hasChanged(entity, entry, entry.getLoadedState());
+    }
+
+    private void warnOfChange(EntityEntry entry, String cause) {
+        doubts.warn(DoubtfulWork.READ_ONLY, DoubtPolicy.Refusal.NEVER, "a transaction commits without the change of a "
+                + entry.getEntityName() + ", because " + cause + ". Detach an entity before changing it for display");
     }
 
     /** Only plain attributes are compared, because the others could not be loaded any more. */
-    private static boolean hasChanged(Object entity, EntityEntry entry) {
-        Object[] before = entry.getLoadedState();
+    private static boolean hasChanged(Object entity, EntityEntry entry, Object[] before) {
         Object[] now = entry.getPersister().getValues(entity);
         Type[] types = entry.getPersister().getPropertyTypes();
         return IntStream.range(0, now.length).anyMatch(i -> types[i] instanceof BasicType && !types[i].isMutable()
@@ -94,6 +119,15 @@ final class ClearedEntities implements TransactionSynchronization {
 
     @Override
     public void beforeCommit(boolean readOnly) {
+        readOnlyLoads.forEach((entity, load) -> {
+            if (!readOnly && load.entry.getStatus() == Status.READ_ONLY && hasChanged(entity, load.entry, load.values)) {
+                warnOfChange(load.entry, "it was loaded as read-only");
+            }
+        });
+        if (!readOnly && session.isOpen() && session.getHibernateFlushMode() == FlushMode.MANUAL) {
+            loaded.entrySet().stream().filter(each -> isUnwritten(each.getKey(), each.getValue())).findFirst()
+                    .ifPresent(each -> warnOfChange(each.getValue(), "its session has FlushMode.MANUAL and was not flushed"));
+        }
         if (dropped != null) {
             doubts.report(DoubtfulWork.CLEARED_ENTITIES, DoubtPolicy.Refusal.IF_LISTED, "EntityManager.clear() has dropped the "
                     + "change of a " + dropped + ", but the other work commits. Flush first, as with "

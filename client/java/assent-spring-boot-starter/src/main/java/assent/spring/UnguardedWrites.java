@@ -35,6 +35,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     private final Set<String> earlyWriters = ConcurrentHashMap.newKeySet();
     private final GuardedWork guardedWork =
             new GuardedWork(doubts, reason -> new SeparateWrite(DoubtfulWork.LISTENER_WRITES, reason, Refusal.IF_LISTED, null));
+    private volatile boolean hasGuardedHandler;
 
     UnguardedWrites(AssentProperties properties, Consumer<SQLException> failTransaction) {
         properties.configure(doubts);
@@ -56,6 +57,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         boolean isSeen = guardedWork.noteEntry(entry);
         if (HandlerWatch.CURRENT.get() instanceof Handler handler) {
             handler.isIdle = isSeen && entry.runs();
+            handler.hasEntered = true;
+            hasGuardedHandler = true;
         }
     }
 
@@ -140,6 +143,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         private final MissedIncrements increments = new MissedIncrements();
         private int openGuards;
         private boolean hasLeftGuard;
+        /** Also by a static method. */
+        private boolean hasEntered;
         /** Whether the application has run a statement and has changed a row. Its first guard resets both. */
         private boolean hasRun;
         private boolean hasWritten;
@@ -239,6 +244,13 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         /** A handler may mean to go on without a refused action, or report the refusal in its body. */
         @Override
         public int checkStatus(int status, boolean canChange, boolean isBodyKnown) {
+            if (hasGuardedHandler && !hasEntered && guardStatus == 200 && status / 100 == 2 && status != 202
+                    && op.matches("compensate|cancel|confirm")) {
+                doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " reports success without "
+                        + "having entered the guard, so it is never repeated. Respond with an error if it cannot be done yet, "
+                        + "and leave it to the guard whether there is work");
+                hasEntered = true;
+            }
             if (guardStatus == 200 || status / 100 != 2 || status == 202) {
                 return status;
             }

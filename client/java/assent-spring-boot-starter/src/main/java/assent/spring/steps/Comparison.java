@@ -7,6 +7,7 @@ import java.util.Arrays;
 import java.util.Collection;
 import java.util.IdentityHashMap;
 import java.util.Iterator;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
@@ -14,6 +15,7 @@ import java.util.Set;
 import java.util.SortedMap;
 import java.util.SortedSet;
 import java.util.function.Consumer;
+import org.springframework.beans.BeanUtils;
 import org.springframework.util.ReflectionUtils;
 
 /**
@@ -25,8 +27,8 @@ public final class Comparison {
     /** The pairs whose comparison is running, which ends a cycle. */
     private final Map<Object, Object> open = new IdentityHashMap<>();
 
-    /** The visitor gets it instead of a difference, because a callback may not need the order. */
-    record LostComparator(Object value) {
+    /** The visitor gets it instead of a difference, because a callback may not need that part. */
+    record Loss(String explanation) {
     }
 
     Comparison(Consumer<Object> visitor) {
@@ -40,7 +42,8 @@ public final class Comparison {
     /** Returns the path and kind of the first difference, without the values; or null. */
     String findDifference(Object value, Object copy) {
         if (findComparator(value) != null && findComparator(copy) == null) {
-            visitor.accept(new LostComparator(value));
+            visitor.accept(new Loss("its comparator as JSON, so its callbacks get other lookups and another order. Pass a list "
+                    + "or a plain map"));
         }
         if (value == copy) {
             return null;
@@ -95,9 +98,8 @@ public final class Comparison {
         try {
             for (Class<?> type = value.getClass(); !isPlatformClass(type); type = type.getSuperclass()) {
                 for (Field field : type.getDeclaredFields()) {
-                    String difference = (field.getModifiers() & (Modifier.STATIC | Modifier.TRANSIENT)) != 0
-                            || !field.trySetAccessible() ? null
-                            : findDifference(ReflectionUtils.getField(field, value), ReflectionUtils.getField(field, copy));
+                    String difference = Modifier.isStatic(field.getModifiers()) || !field.trySetAccessible() ? null
+                            : compareField(field, ReflectionUtils.getField(field, value), ReflectionUtils.getField(field, copy));
                     if (difference != null) {
                         return "." + field.getName() + difference;
                     }
@@ -107,6 +109,17 @@ public final class Comparison {
         } finally {
             open.remove(value);
         }
+    }
+
+    /** A transient field may hold a cached hash or a service, which no callback misses. */
+    private String compareField(Field field, Object value, Object copy) {
+        if (!Modifier.isTransient(field.getModifiers())) {
+            return findDifference(value, copy);
+        } else if (value != null && BeanUtils.isSimpleValueType(value.getClass()) && !value.equals(copy)
+                && !field.getName().toLowerCase(Locale.ROOT).contains("hash")) {
+            visitor.accept(new Loss("the value of its transient field " + field.getName() + ", which its callbacks do not get"));
+        }
+        return null;
     }
 
     static boolean isPlatformClass(Class<?> type) {

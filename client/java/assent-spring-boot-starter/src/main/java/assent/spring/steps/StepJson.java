@@ -146,11 +146,11 @@ final class StepJson {
                     + e.getMessage(), e);
         }
         String difference = new Comparison(part -> {
-            if (!(part instanceof Comparison.LostComparator)) {
+            if (!(part instanceof Comparison.Loss loss)) {
                 visitor.accept(part);
-            } else if (warned.add(step.name + " " + what)) {
-                LOG.log(Level.WARNING, "This may be a mistake: {0}", "the " + what + " of the step " + step.name + " loses its "
-                        + "comparator as JSON, so its callbacks get other lookups and another order. Pass a list or a plain map");
+            } else if (warned.add(step.name + " " + what + loss)) {
+                LOG.log(Level.WARNING, "This may be a mistake: {0}", "the " + what + " of the step " + step.name + " loses "
+                        + loss.explanation());
             }
         }).findDifference(value, decode(step, what, type, encoded));
         if (difference != null) {

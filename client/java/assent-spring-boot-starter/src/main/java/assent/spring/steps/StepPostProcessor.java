@@ -1,6 +1,7 @@
 package assent.spring.steps;
 
 import assent.jta.AssentJta;
+import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
@@ -25,7 +26,9 @@ import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfigurationPackages;
+import org.springframework.cache.annotation.Cacheable;
 import org.springframework.core.Ordered;
+import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.transaction.interceptor.TransactionInterceptor;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.function.SingletonSupplier;
@@ -175,6 +178,10 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
                 + "step to another bean");
         method.require(bean instanceof Advised || !Modifier.isFinal(method.type.getModifiers()),
                 "its class is final, so Spring cannot create a proxy");
+        if (AnnotatedElementUtils.hasAnnotation(method.method, Cacheable.class)) { // that aspect encloses ours
+            System.getLogger("assent.spring").log(Level.WARNING, "This may be a mistake: {0}", "the step " + method.name + " is "
+                    + "@Cacheable, so a later call is skipped although a rollback has compensated the first. Remove that cache");
+        }
         BoundStep step = new BoundStep(method, bean);
         for (String name : method.listNames()) {
             BoundStep other = steps.putIfAbsent(name, step);

@@ -89,7 +89,9 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
         if (listed) {
             return true;
         }
-        if (!AssentPropagation.isSafe(method) && warnedOrigins.size() < WARNINGS_MAX && warnedOrigins.add(origin)) {
+        boolean isAlias = services.stream().anyMatch(each -> nameLoopback(each).startsWith(nameLoopback(origin) + "/")
+                && !each.startsWith(origin + "/"));
+        if ((isAlias || !AssentPropagation.isSafe(method)) && warnedOrigins.size() < WARNINGS_MAX && warnedOrigins.add(origin)) {
             LOG.log(Level.WARNING, "A request to {0} takes no part in the transaction, because its URL is not in "
                     + "assent.propagation.services", origin);
         }
@@ -102,6 +104,10 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
                 && uri.getRawAuthority() != null && isListed(uri)) {
             propagation.noteSentOutsideCall();
         }
+    }
+
+    private static String nameLoopback(String url) {
+        return url.replace("//127.0.0.1:", "//localhost:");
     }
 
     private boolean isListed(URI uri) {
