@@ -1,11 +1,13 @@
-"""A call that finds no guard row although its work has been done is reported."""
+"""A call whose work and guard rows do not belong together is reported."""
 import contextlib
+import secrets
 import sqlite3
 
 import flask
 import httpx
 import pytest
 import servers
+import sqlalchemy
 from stacks import expect_report
 from test_guard import UNSIGNED, get_status, make_request
 
@@ -48,6 +50,41 @@ def test_a_success_before_the_guard(caplog, op, status, report):
     app.post("/")(assent.flask.participant(lambda request: ("no such order", status)))
     with expect_report(report, "without having entered the guard", caplog):
         assert app.test_client().post("/", headers=make_request(op, "order").headers).status_code == status
+
+
+@pytest.mark.parametrize("attempt, report", [("0", ""), ("1", "logged")])
+def test_a_repeated_call_that_writes_without_a_guard(caplog, attempt, report):
+    app, engine = flask.Flask(__name__), sqlalchemy.create_engine("sqlite://")
+
+    @app.post("/")
+    def credit():
+        with engine.begin() as opened:
+            opened.exec_driver_sql("create table credit (amount int)")
+            opened.exec_driver_sql("insert into credit values (10)")
+        return ""
+
+    with expect_report(report, "may be applied twice", caplog):
+        app.test_client().post("/", headers={"Assent-Op": "action", "Assent-Attempt": attempt}).close()
+
+
+@pytest.mark.parametrize("op, report", [("cancel", "logged"), ("confirm", "")])
+def test_an_undo_without_a_statement(connection, caplog, op, report):
+    assert get_status(UNSIGNED, connection, make_request("try", "order")) == 200
+    with expect_report(report, "the rollback counts as done", caplog):
+        assert get_status(UNSIGNED, connection, make_request(op, "order")) == 200
+
+
+def test_a_block_that_is_never_entered(connection, caplog):
+    for guard in UNSIGNED, assent.AsyncGuard(key=None):
+        with expect_report("logged", "never entered", caplog):
+            assert guard.consume(connection, {"id": "order"}, consumer="credits") is not None
+
+
+def test_a_consumer_whose_name_has_the_number_of_its_worker(connection, caplog):
+    first = secrets.token_hex(8)
+    for header, name, report in (first, "shard-1", ""), (first, "shard-2", ""), (first.encode(), "shard-3", "logged"):
+        with expect_report(report, "another number", caplog), UNSIGNED.consume(connection, {"id": header}, consumer=name):
+            pass
 
 
 @pytest.mark.parametrize("host, report", [("localhost", "logged"), ("rates.test", "")])

@@ -81,22 +81,6 @@ def shield() -> contextlib.AbstractContextManager[object]:
     return contextlib.nullcontext() if is_blocking.get() else anyio.move_on_after(CLEANUP_SECONDS, shield=True)
 
 
-class SingleUse(Generic[T]):
-    """contextlib reports the second use of a context with an AttributeError."""
-
-    def __init__(self, manager: contextlib.AbstractAsyncContextManager[T]) -> None:
-        self._manager, self._is_used = manager, False
-
-    def __aenter__(self) -> Coroutine[Any, Any, T]:
-        if self._is_used:
-            raise ValueError("a block can be entered only once: call client.transaction() for each attempt")
-        self._is_used = True
-        return self._manager.__aenter__()
-
-    def __aexit__(self, *exception: Any) -> Coroutine[Any, Any, bool | None]:
-        return self._manager.__aexit__(*exception)
-
-
 class BlockingContext(Generic[T]):
     def __init__(self, manager: contextlib.AbstractAsyncContextManager[T]) -> None:
         self._manager = manager

@@ -34,6 +34,11 @@ SAME_DELIVERY = (
     "one delivery enters the guard at {} again with another value of `{}`, and that block is skipped as a repetition: "
     "do all work of a message in one block, or give each part a consumer name of its own"
 )
+DIGITS = re.compile(r"\d+")
+OTHER_NAME = (
+    "the consumer at {} handles a redelivered message again, under a name with another number: give all its threads "
+    "and processes the same name"
+)
 OTHER_REQUEST = (
     "the guard skips a repeated {}, but its path or body differs from that of the first: give each piece of work "
     "a branch name of its own"
@@ -68,7 +73,8 @@ class Summary(reprlib.Repr):
 summary = Summary()
 entries: collections.OrderedDict[tuple[str, str, str], Entry] = collections.OrderedDict()  # of recent calls
 requests: collections.OrderedDict[tuple[str, str, str], int] = collections.OrderedDict()  # their hashes
-entries_lock = threading.Lock()
+names: collections.OrderedDict[tuple[str, str, str], tuple[str, object]] = collections.OrderedDict()
+entries_lock = threading.RLock()  # a log handler may enter the guard
 consumers: set[CodeType] = set()  # the functions that have entered `consume()`, or have called one that has
 # The last `consume()` has not returned: a write is that of its hooks, or records its failure.
 is_unfinished = contextvars.ContextVar("assent_is_unfinished", default=False)
@@ -108,9 +114,18 @@ def describe_site(frames: Sequence[FrameType]) -> str:
     code, variables = frames[0].f_code, frames[0].f_locals
     given = (variables.get(name) for name in (*code.co_varnames[: code.co_argcount], *code.co_freevars))
     others = filter(None, map(find_code, given))
-    names = [f"{one.co_name}:{one.co_firstlineno}" for one in (*others, *(frame.f_code for frame in frames[1:2]))]
-    names += [type(variables["self"]).__name__] if "self" in variables else []
-    return f"{code.co_filename}:{frames[0].f_lineno}" + (f" (with {', '.join(names)})" if names else "")
+    parts = [f"{one.co_name}:{one.co_firstlineno}" for one in (*others, *(frame.f_code for frame in frames[1:2]))]
+    parts += [type(variables["self"]).__name__] if "self" in variables else []
+    return f"{code.co_filename}:{frames[0].f_lineno}" + (f" (with {', '.join(parts)})" if parts else "")
+
+
+def compare_name(call: Call, site: str, header: object) -> None:
+    """A loop over several names gets the same `header`, unlike a redelivery to another worker."""
+    name, first = names.setdefault((call.xid, site, DIGITS.sub("", call.branch)), (call.branch, header))
+    if name != call.branch and first is not header:
+        warn_once(OTHER_NAME.format(site))
+    if len(names) > CALLS_MAX:
+        names.popitem(last=False)
 
 
 def note_entry(call: Call, verdict: str, header: object = None) -> None:
@@ -130,6 +145,8 @@ def note_entry(call: Call, verdict: str, header: object = None) -> None:
         with contextlib.suppress(Exception):  # another thread is changing a value, or it is too large to print
             values = {name: summary.repr(one) for name, one in variables if type(one) not in (bool, list, NoneType)}
     with entries_lock:
+        if header is not None and verdict == "RUN":
+            compare_name(call, site, header)
         earlier = entries.get(key)
         if verdict == "RUN":
             entries[key] = Entry((*(earlier.sites if earlier else ()), site)[-SITES_MAX:], header, values)

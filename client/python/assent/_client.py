@@ -11,7 +11,7 @@ import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Any, Literal, NamedTuple, Self
 
-from ._blocking import BlockingContext, SingleUse, make_blocking, make_blocking_context, shield
+from ._blocking import BlockingContext, make_blocking, make_blocking_context, shield
 from ._call import Call
 from ._database import GUARD_TABLE, check_table_name
 from ._errors import Error, OutcomeUnknown
@@ -19,6 +19,7 @@ from ._guard import query_outcome, run_guarded
 from ._json import name_fields
 from ._local import is_connector, open_local
 from ._scope import install_early_hooks, watch_submission
+from ._single_use import SingleUse, make_context
 from ._state import State, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transaction import AsyncTransaction, Mode, Transaction, begin_new, check_urls, report, run_global
 from ._transport import Token, Trace, Transport, quote
@@ -154,7 +155,7 @@ class AsyncClient(BaseClient):
         """Send a message without a local transaction; otherwise like `saga()`."""
         return await self._submit("transaction/message", xid, wait, steps=[step._fields for step in steps], **fields)
 
-    @contextlib.asynccontextmanager
+    @make_context
     async def message_on_commit(
         self,
         /,

@@ -33,6 +33,7 @@ from ._scope import (
     warn_once,
     warn_or_refuse,
 )
+from ._single_use import make_context
 from ._unseen_writes import Tables, list_views
 
 Headers = Mapping[str, object] | Iterable[tuple[str, object]] | None
@@ -78,6 +79,10 @@ EMPTY_DELIVERY = (
     "the block, and raise an exception to decline; if it needs no write, enter the block in assent.outside()"
 )
 IDLE_CALLBACK = "a guarded {} has used the database and changed no row, but counts as done: to fail, raise"
+NO_UNDO = (
+    "a guarded block has changed no row for the operation {!r}, but the rollback counts as done: check how it tests "
+    "`call.op`; if it needs no write, enter the block in assent.outside()"
+)
 NO_WRITE = "a guarded block has caught an error and left no write, but counts as done: raise the error"
 NO_WRITE_FOR_MESSAGE = (
     "a block of message_on_commit() has changed no row, but its message is sent, even after a `return`: to decline, "
@@ -332,6 +337,9 @@ class GuardedBlock:
             return None
         if FIRST_STATES[self._call.op] != TRIED:
             message, is_empty = IDLE_CALLBACK.format(self._call.op), local.has_driver_miss
+            if not is_empty and self._call.op != "confirm" and not scope.called_service:  # which may have no work
+                message = NO_UNDO.format(self._call.op)
+                is_empty = not local.has_statements if local.has_framework else await local.has_only_read()
         elif local.has_framework:  # `_judge_no_write()` reports the others
             message, is_empty = EMPTY_DELIVERY, not local.parent and not local.has_hidden_write
         else:
@@ -575,7 +583,7 @@ class AsyncGuard(BaseGuard):
         async with run_transaction(local):
             await local.database.create_guard_table(self._table)
 
-    @contextlib.asynccontextmanager
+    @make_context
     async def enter(self, connection: object, request: Request) -> AsyncIterator[Call]:
         """Verify the request and run the block in one local transaction with its guard rows.
 
@@ -643,7 +651,7 @@ class AsyncGuard(BaseGuard):
         if verdict in REFUSALS:  # only after the commit: the rows may bar a later call
             raise Refused(f"{verdict}: {REFUSALS[verdict]}")
 
-    @contextlib.asynccontextmanager
+    @make_context
     async def consume(self, connection: object, headers: Headers, *, consumer: str) -> AsyncIterator[bool]:
         """Run the block in one local transaction with the record that `consumer` has handled a broker's message.
 

@@ -433,7 +433,12 @@ class HandlerScope(Scope):
         "a handler, or its middleware, dependency or background task, writes to {} before or after its guarded block, "
         f"so that write survives a refusal, and repeated and empty calls make it too: write in the block, {REMEDY}"
     )
+    REPEATED = (
+        "a repeated call has written to {} without a guard, so its work may be applied twice: enter the guard, or "
+        "write in assent.outside() if the handler recognizes repetitions in another way"
+    )
     is_open = False  # except in `watch_call()`
+    is_repeated = False
 
     def __init__(self, outer: Scope | None) -> None:
         super().__init__(outer)
@@ -477,6 +482,11 @@ class HandlerScope(Scope):
         else:
             self._early_write = name
 
+    def close(self) -> None:
+        super().close()
+        if self.is_repeated and self._early_write and not self._has_block:
+            warn_once(self.REPEATED.format(self._early_write))
+
 
 def get_handler_scope() -> HandlerScope | None:
     scope = current.get()
@@ -514,15 +524,22 @@ def watch_call(scope: HandlerScope | None) -> Iterator[None]:
             scope.close()
 
 
+def watch_route(path: object, is_repeated: bool) -> contextlib.AbstractContextManager[None]:
+    if (scope := find_handler_scope(get_view(path))) is not None:
+        scope.is_repeated = is_repeated
+    return watch_call(scope)
+
+
 def watch_wsgi_call(environ: Mapping[str, object]) -> contextlib.AbstractContextManager[None]:
     is_call = "HTTP_ASSENT_OP" in environ and "HTTP_ASSENT_TRANSACTION" not in environ
-    return watch_call(find_handler_scope(get_view(environ.get("PATH_INFO"))) if is_call else None)
+    is_repeated = environ.get("HTTP_ASSENT_ATTEMPT", "0") != "0"
+    return watch_route(environ.get("PATH_INFO"), is_repeated) if is_call else watch_call(None)
 
 
 def watch_asgi_call(request: Mapping[str, Any]) -> contextlib.AbstractContextManager[None]:
     headers = dict(request["headers"])
     is_call = b"assent-op" in headers and b"assent-transaction" not in headers
-    return watch_call(find_handler_scope(get_view(request["path"])) if is_call else None)
+    return watch_route(request["path"], headers.get(b"assent-attempt", b"0") != b"0") if is_call else watch_call(None)
 
 
 class Background(Scope):

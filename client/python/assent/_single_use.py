@@ -1,0 +1,47 @@
+"""contextlib reports the second use of a context with an AttributeError, and a forgotten `with` not at all."""
+
+import contextlib
+import functools
+import sys
+from collections.abc import AsyncIterator, Callable, Coroutine
+from typing import Any, Generic, ParamSpec, TypeVar, cast
+
+from ._scope import warn_once
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+UNUSED = "a block was created but never entered, so it has protected nothing: use it in a `with` statement"
+
+
+class SingleUse(Generic[T]):
+    def __init__(self, manager: contextlib.AbstractAsyncContextManager[T]) -> None:
+        self._manager, self._is_used = manager, False
+
+    def __del__(self) -> None:
+        if not self._is_used and not sys.is_finalizing():
+            warn_once(UNUSED)
+
+    def __call__(self, function: Callable[..., Any]) -> Any:
+        """As a decorator, contextlib creates a context for each call."""
+        self._is_used = True
+        return cast(Any, self._manager)(function)
+
+    def __aenter__(self) -> Coroutine[Any, Any, T]:
+        if self._is_used:
+            raise ValueError("a block can be entered only once: create a new one for each attempt")
+        self._is_used = True
+        return self._manager.__aenter__()
+
+    def __aexit__(self, *exception: Any) -> Coroutine[Any, Any, bool | None]:
+        return self._manager.__aexit__(*exception)
+
+
+def make_context(method: Callable[P, AsyncIterator[T]]) -> Callable[P, contextlib.AbstractAsyncContextManager[T]]:
+    create = contextlib.asynccontextmanager(method)
+
+    @functools.wraps(method)
+    def call(*args: P.args, **options: P.kwargs) -> contextlib.AbstractAsyncContextManager[T]:
+        return SingleUse(create(*args, **options))
+
+    return call
