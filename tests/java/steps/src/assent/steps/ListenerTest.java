@@ -11,6 +11,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import assent.client.AssentClient;
 import assent.client.Guard;
 import assent.client.Tcc;
+import assent.jta.AssentJta;
 import jakarta.persistence.EntityManager;
 import java.lang.reflect.Field;
 import java.sql.SQLException;
@@ -146,6 +147,30 @@ class ListenerTest {
             String id = new StringBuilder(UUID.randomUUID().toString()).replace(14, 15, version).toString();
             assertEquals(version.equals("4"), collectWarnings("assent.client", "This may be",
                     () -> guard.consume("credits", id, (connection, call) -> { })).toString().contains("no Assent-Message-Id"));
+        }
+    }
+
+    @Test
+    void aNameWithTheNumberOfAThreadIsReported() throws Exception {
+        Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL));
+        guard.createTable();
+        String id = UUID.randomUUID().toString();
+        for (int i = 0; i < 3; i++) {
+            String name = "worker-" + i;
+            String header = i < 2 ? id : new String(id);
+            assertEquals(i == 2, collectWarnings("assent.client", "This may be", () -> guard.consumeMessage(name, any -> header,
+                    (connection, call) -> { })).toString().contains("another number"));
+        }
+    }
+
+    @Test
+    void aTransactionThatIsOpenAtTheEndIsReported() throws Exception {
+        for (int leaks = 0; leaks < 2; leaks++) {
+            ConfigurableApplicationContext context = start("assent.datasource-resource=bank-a");
+            Thread worker = new Thread(leaks == 0 ? null : () -> Shop.run(context.getBean(AssentJta.class)::begin));
+            worker.start();
+            worker.join();
+            assertEquals(leaks, collectWarnings("assent.jta", "The transaction manager closes", context::close).size());
         }
     }
 

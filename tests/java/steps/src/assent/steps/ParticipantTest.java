@@ -325,8 +325,13 @@ class ParticipantTest {
                 boolean refuses = "refused".equals(list) || strict.equals("all") && situation.isRefusedByAll();
                 check(port, situation, doubtful && refuses, doubtful && !refuses);
             }
-            check(port, new Situation("nothing", "action", "has run no statement", 0, 0), false, !"intended".equals(list));
-            check(port, new Situation("unguarded", "compensate", "without having entered", 2, 2), false, !"intended".equals(list));
+            boolean warns = !"intended".equals(list);
+            check(port, new Situation("nothing", "action", "has run no statement", 0, 0), false, warns);
+            check(port, new Situation("unguarded", "compensate", "without having entered", 2, 2), false, warns);
+            URI unguarded = URI.create("http://127.0.0.1:" + port + "/action/unguarded/" + openAccount(POSTGRESQL));
+            assertEquals(warns, collectWarnings("assent.spring", "This may be", () -> HTTP.send(HttpRequest.newBuilder(unguarded)
+                    .headers("Assent-Op", "action", "Assent-Attempt", "1").POST(HttpRequest.BodyPublishers.noBody()).build(),
+                    HttpResponse.BodyHandlers.discarding())).toString().contains("may be applied twice"));
             checkFailedCallback(port);
             for (String client : List.of("template", "webClient")) {
                 checkRequest(port, client + "/POST", 200, List.of());

@@ -292,6 +292,10 @@ public final class AssentJta
     @Override
     public void close() {
         OpenManagers.remove(this);
+        if (!timers.isShutdown() && statistics().active.sum() > 0) {
+            LOG.log(System.Logger.Level.WARNING, "The transaction manager closes with {0} open transactions. {1}",
+                    statistics().active.sum(), GlobalTransaction.LEAK);
+        }
         resources.values().forEach(Resource::close);
         recoverer.shutdown();
         timers.shutdownNow();

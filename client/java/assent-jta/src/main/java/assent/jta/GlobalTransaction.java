@@ -34,6 +34,8 @@ import org.apache.geronimo.transaction.manager.TransactionImpl;
  * back when the log does not answer, which is wrong for a log that may have committed meanwhile.
  */
 final class GlobalTransaction implements Transaction {
+    static final String LEAK = "If code has begun a transaction and not ended it, the later work of that thread is lost too, "
+            + "even that of methods which have returned";
     final TransactionImpl delegate;
     final Completion completion;
     /** Null unless it is the transaction of a guard. */
@@ -336,7 +338,7 @@ final class GlobalTransaction implements Transaction {
         }
         expired = true;
         jta.statistics().timeouts.increment();
-        AssentJta.LOG.log(Level.WARNING, "Transaction {0} has timed out after {1}", this, timeout);
+        AssentJta.LOG.log(Level.WARNING, "Transaction {0} has timed out after {1}. {2}", this, timeout, LEAK);
         for (Branch branch : completion.branches()) {
             if (branch.lease != null) {
                 AssentJta.daemons("abort").newThread(completion.step() == null ? branch.lease::interrupt

@@ -145,6 +145,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         private boolean hasLeftGuard;
         /** Also by a static method. */
         private boolean hasEntered;
+        private boolean isRepeated;
         /** Whether the application has run a statement and has changed a row. Its first guard resets both. */
         private boolean hasRun;
         private boolean hasWritten;
@@ -244,12 +245,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         /** A handler may mean to go on without a refused action, or report the refusal in its body. */
         @Override
         public int checkStatus(int status, boolean canChange, boolean isBodyKnown) {
-            if (hasGuardedHandler && !hasEntered && guardStatus == 200 && status / 100 == 2 && status != 202
-                    && op.matches("compensate|cancel|confirm")) {
-                doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " reports success without "
-                        + "having entered the guard, so it is never repeated. Respond with an error if it cannot be done yet, "
-                        + "and leave it to the guard whether there is work");
-                hasEntered = true;
+            if (!hasEntered && guardStatus == 200 && status / 100 == 2 && status != 202) {
+                checkMissingGuard();
             }
             if (guardStatus == 200 || status / 100 != 2 || status == 202) {
                 return status;
@@ -263,6 +260,23 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             }
             doubts.warn(DoubtfulWork.FAILED_REQUESTS, canRefuse ? Refusal.IF_LISTED : Refusal.NEVER, reason);
             return status;
+        }
+
+        private void checkMissingGuard() {
+            hasEntered = true; // the filter checks the status again
+            if (isRepeated && hasWritten) {
+                doubts.warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, "a repeated " + op + " at " + name + " has written "
+                        + "without a guard, so its work may be applied twice. Use Guard.handle");
+            } else if (hasGuardedHandler && op.matches("compensate|cancel|confirm")) {
+                doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " reports success without "
+                        + "having entered the guard, so it is never repeated. Respond with an error if it cannot be done yet, "
+                        + "and leave it to the guard whether there is work");
+            }
+        }
+
+        @Override
+        public void noteRepetition() {
+            isRepeated = true;
         }
 
         @Override
@@ -302,10 +316,10 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             } else if (hasRun) {
                 doubts.report(DoubtfulWork.EMPTY_ACTIONS, refusal, "the " + op + " at " + name + " has changed no row, unless a "
                         + "function has, but counts as done, so a rollback runs its compensation. Decline with Guard.Refusal");
-            } else if (isIdle && isAction()) {
+            } else if (isIdle && !op.equals("confirm")) {
                 doubts.warn(DoubtfulWork.EMPTY_ACTIONS, Refusal.NEVER, "the " + op + " at " + name + " has run no statement, but "
-                        + "counts as done. Load an entity within the effect, or its change is not written. Decline with "
-                        + "Guard.Refusal");
+                        + "counts as done. Check how the effect tests call.op(), and load an entity within it, or its "
+                        + "change is not written");
             }
         }
     }

@@ -20,6 +20,10 @@ public interface HandlerWatch {
         }
     }
 
+    /** The cluster has made this call before. */
+    default void noteRepetition() {
+    }
+
     /** Throws to refuse the call. Otherwise {@link #leaveGuard} follows. */
     default void enterGuard() {
     }

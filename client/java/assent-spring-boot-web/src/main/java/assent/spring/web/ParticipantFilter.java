@@ -33,6 +33,9 @@ final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
         String op = request.getHeader("Assent-Op");
         if (op != null && !op.equals("query")) {
             HandlerWatch.CURRENT.set(watches.createWatch(route, op));
+            if (request.getHeader("Assent-Attempt") != null && !request.getHeader("Assent-Attempt").equals("0")) {
+                HandlerWatch.CURRENT.get().noteRepetition();
+            }
         }
     }
 
