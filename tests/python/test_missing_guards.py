@@ -74,16 +74,41 @@ def test_an_undo_without_a_statement(connection, caplog, op, report):
         assert get_status(UNSIGNED, connection, make_request(op, "order")) == 200
 
 
+@pytest.mark.parametrize("status, report", [(503, "logged"), (200, "")])
+def test_a_consumer_that_returns_an_error_from_its_block(connection, caplog, status, report):
+    app = flask.Flask(__name__)
+
+    @app.post("/")
+    def receive():
+        with UNSIGNED.consume(connection, {"id": "order"}, consumer="credits"):
+            return flask.Response(status=status)
+
+    with expect_report(report, "a redelivery is skipped", caplog):
+        assert app.test_client().post("/").status_code == status
+
+
+def test_a_block_in_a_stream(connection, caplog):
+    def stream(request):
+        yield "working"
+        with UNSIGNED.enter(connection, request):
+            pass
+
+    app = flask.Flask(__name__)
+    app.post("/")(assent.flask.participant(lambda request: flask.Response(stream(request))))
+    with expect_report("logged", "after its handler has returned", caplog):
+        assert app.test_client().post("/", headers=make_request("action", "order").headers).text == "working"
+
+
 def test_a_block_that_is_never_entered(connection, caplog):
     for guard in UNSIGNED, assent.AsyncGuard(key=None):
         with expect_report("logged", "never entered", caplog):
             assert guard.consume(connection, {"id": "order"}, consumer="credits") is not None
 
 
-def test_a_consumer_whose_name_has_the_number_of_its_worker(connection, caplog):
+def test_a_consumer_whose_name_changes(connection, caplog):
     first = secrets.token_hex(8)
     for header, name, report in (first, "shard-1", ""), (first, "shard-2", ""), (first.encode(), "shard-3", "logged"):
-        with expect_report(report, "another number", caplog), UNSIGNED.consume(connection, {"id": header}, consumer=name):
+        with expect_report(report, "under another name", caplog), UNSIGNED.consume(connection, {"id": header}, consumer=name):
             pass
 
 

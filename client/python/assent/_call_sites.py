@@ -34,10 +34,9 @@ SAME_DELIVERY = (
     "one delivery enters the guard at {} again with another value of `{}`, and that block is skipped as a repetition: "
     "do all work of a message in one block, or give each part a consumer name of its own"
 )
-DIGITS = re.compile(r"\d+")
 OTHER_NAME = (
-    "the consumer at {} handles a redelivered message again, under a name with another number: give all its threads "
-    "and processes the same name"
+    "the consumer at {} handles a redelivered message again, under another name: give it the same name in all its "
+    "threads, processes and queues"
 )
 OTHER_REQUEST = (
     "the guard skips a repeated {}, but its path or body differs from that of the first: give each piece of work "
@@ -73,7 +72,7 @@ class Summary(reprlib.Repr):
 summary = Summary()
 entries: collections.OrderedDict[tuple[str, str, str], Entry] = collections.OrderedDict()  # of recent calls
 requests: collections.OrderedDict[tuple[str, str, str], int] = collections.OrderedDict()  # their hashes
-names: collections.OrderedDict[tuple[str, str, str], tuple[str, object]] = collections.OrderedDict()
+names: collections.OrderedDict[tuple[str, str], tuple[str, object]] = collections.OrderedDict()
 entries_lock = threading.RLock()  # a log handler may enter the guard
 consumers: set[CodeType] = set()  # the functions that have entered `consume()`, or have called one that has
 # The last `consume()` has not returned: a write is that of its hooks, or records its failure.
@@ -121,7 +120,7 @@ def describe_site(frames: Sequence[FrameType]) -> str:
 
 def compare_name(call: Call, site: str, header: object) -> None:
     """A loop over several names gets the same `header`, unlike a redelivery to another worker."""
-    name, first = names.setdefault((call.xid, site, DIGITS.sub("", call.branch)), (call.branch, header))
+    name, first = names.setdefault((call.xid, site), (call.branch, header))
     if name != call.branch and first is not header:
         warn_once(OTHER_NAME.format(site))
     if len(names) > CALLS_MAX:

@@ -1,4 +1,4 @@
-"""Warns of a request that commits a `transaction()` and responds with an error.
+"""Warns of a request that commits a `transaction()` or a message's guard row, and responds with an error.
 
 A `return` does not roll a block back, and frameworks turn exceptions into responses before those reach a block in a
 middleware or dependency.  The response may come before or after the commit.
@@ -18,24 +18,28 @@ MESSAGE = (
     "a request has committed a transaction(), but responds with the status {}.  Only an exception that leaves the "
     "block rolls it back, not a `return` or an error response.  If that is intended, begin it in assent.outside()"
 )
+OF_DELIVERY = (
+    "a request has left a block of consume() by `return` with the status {}, but the block has committed, so a "
+    "redelivery is skipped: raise an exception, or use guard.enter() in an HTTP service"
+)
 
 
 class RequestOutcome:
     def __init__(self) -> None:
         self._status = 0
-        self._has_committed = False
+        self._message = ""  # after a commit
 
     def note_status(self, status: int) -> None:
         self._status = status
         self._compare()
 
-    def note_commit(self) -> None:
-        self._has_committed = True
+    def note_commit(self, message: str = MESSAGE) -> None:
+        self._message = message
         self._compare()
 
     def _compare(self) -> None:
-        if self._has_committed and self._status >= 400 and self._status != ONGOING:
-            warn_once(MESSAGE.format(self._status))
+        if self._message and self._status >= 400 and self._status != ONGOING:
+            warn_once(self._message.format(self._status))
 
 
 current_outcome: contextvars.ContextVar[RequestOutcome | None] = contextvars.ContextVar("assent_outcome", default=None)

@@ -12,6 +12,7 @@ from ._call import ID_BYTES_MAX, Call, Request, make_scoped_key, parse_call, rea
 from ._call_sites import compare_request, early_loads, is_unfinished, note_entry
 from ._database import ENDED, GUARD_TABLE, check_table_name
 from ._driver_writes import check_consumer, watch_consumer
+from ._error_responses import OF_DELIVERY, find_outcome
 from ._errors import Error, Refused
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
 from ._held_blocks import announce_hold, await_held_blocks
@@ -606,6 +607,8 @@ class AsyncGuard(BaseGuard):
             warn_once(AFTER_RESPONSE)
             if self._is_strict and handler.status != 202:
                 raise Error("CONFLICT", AFTER_RESPONSE)
+        elif handler is None and request._response.has_succeeded:  # as in Flask's stream
+            warn_once(AFTER_RESPONSE)
         if self._keys:
             verify_signature(request, self._keys)
         call = parse_call(request)
@@ -664,6 +667,7 @@ class AsyncGuard(BaseGuard):
         block.is_delivered = True
         check_consumer(local)
         is_unfinished.set(True)
+        outcome = find_outcome()
         async with block.run(None, self._strict, None) as verdict:
             if verdict in REFUSALS:
                 raise Error("CORRUPT", f"the guard row of the message {call.xid} is not that of a delivery")
@@ -671,6 +675,8 @@ class AsyncGuard(BaseGuard):
             early_loads.set({})
             yield verdict == "RUN"
         is_unfinished.set(False)
+        if verdict == "RUN" and is_left_by_return():
+            outcome.note_commit(OF_DELIVERY)
         watch_consumer(local, verdict == "RUN")
 
 

@@ -68,6 +68,7 @@ class FinalResponse:
     def __init__(self) -> None:
         self.uncommitted: dict[object, bool] = {}  # by database, whether the block is strict
         self.has_block = False
+        self.has_succeeded = False  # its handler has reported that the work is done
         self.committed: list[Callable[[], None]] = []  # each reports a refusal that its handler has not made
         self.first_blocks: dict[object, Handler | None] = {}  # by guard table and database, those that have run
 
@@ -213,6 +214,8 @@ class Handler:
         self.result = result or "ERROR"
         if self.final is not None and not self.final.has_block and not self.has_returned:
             self.final.uncommitted[None] = False  # an exception has prevented the block
+        if result == "SUCCESS" and self.status != 202 and self.final is not None:
+            self.final.has_succeeded = True
         if result == "SUCCESS" and self.op in FINAL_OPS and self.final is not None and not self.final.has_block:
             warn_once(UNGUARDED.format(self.op))
         for report in self._reports if result in ("FAILURE", "ERROR") else ():
