@@ -106,6 +106,10 @@ class ConsumerTest {
             connection.rollback(savepoint);
         }
 
+        public void rollBack() throws SQLException {
+            DataSourceUtils.getConnection(jdbc.getDataSource()).rollback();
+        }
+
         public void publish(Object event) {
             events.publishEvent(event);
         }
@@ -334,6 +338,10 @@ class ConsumerTest {
                 credit.run();
                 consumer.undo(credit);
             }, NOTHING));
+            new Trial(consumer, database, false).expectReport("Connection.rollback()", () -> {
+                consumer.consume(createId(), credit, NOTHING);
+                deliverInOwn(createId(), () -> List.of(credit, consumer::rollBack, credit).forEach(Shop::run), NOTHING);
+            });
             String failure = database.equals(POSTGRESQL) ? "select missing"
                     : "signal sqlstate '40001' set mysql_errno = 1213"; // as after a deadlock
             expectReport("has caught an SQL error", () -> {

@@ -151,7 +151,7 @@ class ListenerTest {
     }
 
     @Test
-    void aNameWithTheNumberOfAThreadIsReported() throws Exception {
+    void aNameThatChangesIsReported() throws Exception {
         Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL));
         guard.createTable();
         String id = UUID.randomUUID().toString();
@@ -159,7 +159,7 @@ class ListenerTest {
             String name = "worker-" + i;
             String header = i < 2 ? id : new String(id);
             assertEquals(i == 2, collectWarnings("assent.client", "This may be", () -> guard.consumeMessage(name, any -> header,
-                    (connection, call) -> { })).toString().contains("another number"));
+                    (connection, call) -> { })).toString().contains("under another name"));
         }
     }
 

@@ -176,8 +176,11 @@ class ParticipantTest {
             if (way.equals("entityBefore")) {
                 change.run();
             }
-            int status = way.equals("unguarded") ? 200 : Guard.unsigned(jdbc.getDataSource())
-                    .handle("POST", "/", request::getHeader, null, (connection, call) -> Shop.run(effect));
+            int status = 200;
+            for (int i = way.equals("unguarded") ? 0 : way.equals("loop") ? 2 : 1; i > 0; i--) {
+                status = Guard.unsigned(jdbc.getDataSource())
+                        .handle("POST", "/", request::getHeader, null, (connection, call) -> Shop.run(effect));
+            }
             if (way.equals("entityAfter")) {
                 runMethod(PROPAGATION_REQUIRED, change);
             }
@@ -315,7 +318,7 @@ class ParticipantTest {
                 .properties("assent.nodes=" + Service.NODES, "server.port=" + port, "server.shutdown=immediate",
                         "spring.datasource.url=" + POSTGRESQL, "assent.strict=" + strict,
                         list == null ? "assent.intended="
-                                : "assent." + list + "=separate-writes,empty-actions,failed-requests,locks,sent-requests")
+                                : "assent." + list + "=separate-writes,shared-guards,empty-actions,failed-requests,locks,sent-requests")
                 .run()) {
             if (jta) {
                 checkRoutesWithoutTransaction(port);
@@ -328,6 +331,7 @@ class ParticipantTest {
             boolean warns = !"intended".equals(list);
             check(port, new Situation("nothing", "action", "has run no statement", 0, 0), false, warns);
             check(port, new Situation("unguarded", "compensate", "without having entered", 2, 2), false, warns);
+            check(port, new Situation("loop", "action", "enters the guard again", 1, 1), false, warns);
             URI unguarded = URI.create("http://127.0.0.1:" + port + "/action/unguarded/" + openAccount(POSTGRESQL));
             assertEquals(warns, collectWarnings("assent.spring", "This may be", () -> HTTP.send(HttpRequest.newBuilder(unguarded)
                     .headers("Assent-Op", "action", "Assent-Attempt", "1").POST(HttpRequest.BodyPublishers.noBody()).build(),

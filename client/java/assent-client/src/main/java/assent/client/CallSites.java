@@ -25,12 +25,11 @@ final class CallSites {
             + "|org\\.springframework\\.(?:aop|cglib|jdbc|transaction)\\.");
     private static final Pattern DISPATCHERS = Pattern.compile("assent\\.(?:jta|spring)\\.|jakarta\\.|com\\.rabbitmq\\."
             + "|io\\.grpc\\.|org\\.(?:apache|glassfish|junit|quartz|springframework)\\.");
-    private static final Pattern DIGITS = Pattern.compile("\\d+");
     private static final Set<String> WARNED = ConcurrentHashMap.newKeySet();
     private static final Map<List<String>, First> FIRSTS = new LinkedHashMap<>() {
         @Override
         protected boolean removeEldestEntry(Map.Entry<List<String>, First> eldest) {
-            return size() > CALLS_MAX;
+            return size() > 2 * CALLS_MAX; // a message has two entries
         }
     };
 
@@ -64,8 +63,8 @@ final class CallSites {
             warnOnce(entry.mistake());
         }
         if (isDelivery && verdict == Verdict.RUN && hasOtherName(call, site)) {
-            warnOnce("the consumer at " + site + " handles a redelivered message again, under a name with another number. Give "
-                    + "all its threads and processes the same name");
+            warnOnce("the consumer at " + site + " handles a redelivered message again, under another name. Give it the same "
+                    + "name in all its threads, processes and queues");
         }
         if (verdict == Verdict.EMPTY && call.followsSuccess()) {
             warnOnce("the guard skips the compensation at " + site + ", although its action has succeeded, so the rollback may "
@@ -112,9 +111,7 @@ final class CallSites {
 
     /** A loop over several names passes the same string as the id, unlike a redelivery to another thread. */
     private static synchronized boolean hasOtherName(Call call, String site) {
-        String stem = DIGITS.matcher(call.branch()).replaceAll("");
-        First first = stem.equals(call.branch()) ? null
-                : FIRSTS.putIfAbsent(List.of(call.xid(), site, stem), new First(Set.of(call.branch()), call.xid(), 0));
+        First first = FIRSTS.putIfAbsent(List.of(call.xid(), site), new First(Set.of(call.branch()), call.xid(), 0));
         return first != null && !first.sites.contains(call.branch()) && first.id != call.xid();
     }
 

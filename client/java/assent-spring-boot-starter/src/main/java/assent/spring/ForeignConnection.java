@@ -71,9 +71,13 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
             args[0] = LatestReads.addLock(target, (String) args[0]);
         }
         Object result = Jdbc.forward(target, method, args);
-        if ((call.equals("setSavepoint") || call.equals("rollback") && args != null) && !outside
+        if ((call.equals("setSavepoint") || call.equals("rollback")) && !outside
                 && TransactionSynchronizationManager.isSynchronizationActive()) {
-            LocalScope.find().noteSavepoint(call.equals("rollback"));
+            if (call.equals("rollback") && args == null) {
+                LocalScope.find().noteRollback(target);
+            } else {
+                LocalScope.find().noteSavepoint(call.equals("rollback"));
+            }
         }
         if (hasUncommittedWrite) {
             noteEnd(call, args);

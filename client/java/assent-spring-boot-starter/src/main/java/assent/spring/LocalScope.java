@@ -20,7 +20,9 @@ final class LocalScope implements TransactionSynchronization {
 
     private MissedIncrements increments = new MissedIncrements();
     private boolean usedOwnDatabase;
-    private boolean hasWritten;
+    /** That of the first write, and whether it has rolled back since. */
+    private Connection writer;
+    private boolean hasRolledBack;
     private boolean hasLostWrites;
     /** Whether a savepoint has been set since the guard's latest statement, and whether one like that has rolled back. */
     private boolean hasInnerSavepoint;
@@ -50,7 +52,7 @@ final class LocalScope implements TransactionSynchronization {
         hasInnerSavepoint &= OwnSql.find() != OwnSql.GUARD;
         try {
             Object result = execution.run();
-            hasWritten = hasWritten || Jdbc.seemsToWrite(sql, result);
+            writer = writer == null && Jdbc.seemsToWrite(sql, result) ? connection : writer;
             if (OwnSql.find() == null) {
                 increments.noteResult(sql, Boolean.FALSE.equals(result) ? (Object) statement.getUpdateCount() : result);
             }
@@ -58,9 +60,13 @@ final class LocalScope implements TransactionSynchronization {
         } catch (SQLException e) {
             failed = connection;
             increments.noteResult(OwnSql.find() == null ? sql : null, null);
-            hasLostWrites |= hasWritten && e.getErrorCode() == MYSQL_DEADLOCK;
+            hasLostWrites |= writer != null && e.getErrorCode() == MYSQL_DEADLOCK;
             throw e;
         }
+    }
+
+    void noteRollback(Connection connection) {
+        hasRolledBack |= connection == writer;
     }
 
     void noteSavepoint(boolean isRollback) {
@@ -91,6 +97,9 @@ final class LocalScope implements TransactionSynchronization {
         if (hasLostWrites || failed != null && isAborted(failed)) {
             doubts.report(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.IF_LISTED, work + " has caught an SQL error that has "
                     + "rolled back its earlier writes, but its commit reports success. Let that exception pass");
+        } else if (hasRolledBack) { // it may have repeated those writes
+            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, work + " commits after Connection.rollback() has "
+                    + "undone its earlier writes. Throw an exception instead");
         }
     }
 

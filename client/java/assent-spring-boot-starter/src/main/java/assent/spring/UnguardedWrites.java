@@ -56,8 +56,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     public void noteEntry(GuardEntry entry) {
         boolean isSeen = guardedWork.noteEntry(entry);
         if (HandlerWatch.CURRENT.get() instanceof Handler handler) {
-            handler.isIdle = isSeen && entry.runs();
-            handler.hasEntered = true;
+            handler.noteEntry(entry, isSeen);
             hasGuardedHandler = true;
         }
     }
@@ -145,6 +144,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         private boolean hasLeftGuard;
         /** Also by a static method. */
         private boolean hasEntered;
+        private boolean hasRunEffect;
         private boolean isRepeated;
         /** Whether the application has run a statement and has changed a row. Its first guard resets both. */
         private boolean hasRun;
@@ -260,6 +260,19 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             }
             doubts.warn(DoubtfulWork.FAILED_REQUESTS, canRefuse ? Refusal.IF_LISTED : Refusal.NEVER, reason);
             return status;
+        }
+
+        void noteEntry(GuardEntry entry, boolean isSeen) {
+            isIdle = isSeen && entry.runs();
+            hasEntered = true;
+            if (GuardEntry.isDelivery(entry.call())) {
+                return;
+            }
+            if (hasRunEffect && !entry.runs() && entry.mistake() == null) {
+                doubts.warn(DoubtfulWork.SHARED_GUARDS, Refusal.NEVER, "one request to " + name + " enters the guard again, and "
+                        + "that effect is skipped as a repetition. Do all work of a call in one effect");
+            }
+            hasRunEffect |= entry.runs();
         }
 
         private void checkMissingGuard() {
