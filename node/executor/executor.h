@@ -136,6 +136,8 @@ struct executor_config {
     /* Optional: a database had ended the branch in another way than decided, or nobody can tell how; `error`
      * says it.  The call counts as done. */
     void (*heuristic)(void *data, const struct executor_failure *what);
+    /* Optional: a call has succeeded with an HTML document.  It is told at most once a second. */
+    void (*page_received)(void *data, const struct executor_failure *what);
     /* Optional: a call has ended whose span somebody wants to see (span_ids.h).  With it participants are
      * told of the call's span as the parent of theirs, else of what came with the begin. */
     void (*called)(void *data, const struct executor_called *call);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "assent/error.h"
 #include "common/call/members.h"
@@ -318,6 +319,23 @@ static void call_keep_result(struct call *c)
     text_close(&value);
 }
 
+/* A login page or a catch-all route responds with 200 too.  But so may a participant that has done its work. */
+static void report_page(struct call *c, int status)
+{
+    struct executor *ex = c->ex;
+    char text[64];
+    if (ex->config.page_received == NULL || uv_now(ex->config.loop) < ex->next_page_ms)
+        return;
+    caller_answer_text(c->http, status, text, sizeof text);
+    const char *tag = text + strcspn(text, ":");
+    tag += strspn(tag, ": \t\n?");
+    if (strncasecmp(tag, "<!doctype html", 14) != 0 && strncasecmp(tag, "<html", 5) != 0)
+        return;
+    ex->next_page_ms = uv_now(ex->config.loop) + 1000;
+    struct executor_failure what = {call_xid(c), call_branch(c), sm_op_name(c->op), text, c->attempt, false};
+    ex->config.page_received(ex->config.data, &what);
+}
+
 /* The response is that of `c->http`. */
 static void take_response(struct call *c, int status, const char *error)
 {
@@ -337,6 +355,8 @@ static void take_response(struct call *c, int status, const char *error)
         error = text;
     } else if (outcome == SM_OUTCOME_SUCCESS) {
         error = "";
+        if (!by_grpc && caller_answer_size(http) > 0)
+            report_page(c, status);
         if (c->keeps_result)
             call_keep_result(c);
     } else if (error[0] == 0) { /* 2xx, but its body says otherwise */
