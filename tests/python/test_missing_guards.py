@@ -1,19 +1,23 @@
 """A call whose work and guard rows do not belong together is reported."""
 import contextlib
+import copy
 import secrets
 import sqlite3
 
 import flask
 import httpx
 import pytest
+import requests
 import servers
 import sqlalchemy
+from processes import until
 from stacks import expect_report
 from test_guard import UNSIGNED, get_status, make_request
 
 import assent
 import assent.flask
 import assent.httpx
+import assent.requests
 from assent import _guard
 
 
@@ -32,6 +36,17 @@ def test_a_skipped_compensation_of_a_successful_action(assent_client, connection
     with servers.serve(respond) as url, expect_report(report, "although its action has succeeded", caplog):
         steps = [assent.Step(f"{url}/{status}", f"{url}/undo"), assent.Step(f"{url}/409")]
         assert assent_client.state(assent_client.saga(steps).xid, wait=60).status == "ROLLED_BACK"
+
+
+def test_the_node_logs_a_page_that_counts_as_success(assent_client, tmp_path_factory):
+    bodies = {"/text": b"ok <html>", "/json": b'{"page": "<html>"}', "/page": b"\n<!DOCTYPE html><title>Shop</title>"}
+    with servers.serve(lambda request: (200, bodies[request.target])) as url:
+        for path in bodies:
+            state = assent_client.saga([assent.Step(url + path)], wait=60)
+            assert state.status == "COMMITTED"
+    (log,) = tmp_path_factory.getbasetemp().glob("assent0/log")
+    until(lambda: state.xid in log.read_text(), "the node logs the page")
+    assert [state.xid in line for line in log.read_text().splitlines() if "branch_response_is_page" in line] == [True]
 
 
 @pytest.mark.parametrize("has_sent, report", [(False, "logged"), (True, "")])
@@ -110,6 +125,13 @@ def test_a_consumer_whose_name_changes(connection, caplog):
     for header, name, report in (first, "shard-1", ""), (first, "shard-2", ""), (first.encode(), "shard-3", "logged"):
         with expect_report(report, "under another name", caplog), UNSIGNED.consume(connection, {"id": header}, consumer=name):
             pass
+
+
+def test_a_copy_of_an_intercepted_session(caplog):
+    session = assent.requests.intercept(requests.Session(), ["http://bank.test"], key="k" * 32)
+    for clone in copy.copy, copy.deepcopy:
+        with expect_report("logged", "is not intercepted", caplog):
+            assert clone(session).headers == session.headers
 
 
 @pytest.mark.parametrize("host, report", [("localhost", "logged"), ("rates.test", "")])

@@ -10,6 +10,7 @@ import requests
 from ._blocking import run
 from ._outgoing import Message, ServiceCall, Services, check_unjoined
 from ._propagation import Key
+from ._scope import warn_once
 
 __all__ = ["intercept"]
 
@@ -63,5 +64,9 @@ def intercept(session: S, services: Sequence[str] | str, *, key: Key | None = No
         with call:
             return _check(listed, call, forward(request, **options))
 
-    vars(session)["send"] = send
+    def read_state() -> object:
+        warn_once("a copy of an intercepted session is not intercepted: call intercept() for the copy too")
+        return type(session).__getstate__(session)
+
+    vars(session).update(send=send, __getstate__=read_state)
     return session
