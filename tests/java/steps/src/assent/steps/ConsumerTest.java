@@ -35,6 +35,7 @@ import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
@@ -104,6 +105,12 @@ class ConsumerTest {
             Savepoint savepoint = connection.setSavepoint();
             work.run();
             connection.rollback(savepoint);
+        }
+
+        @Transactional
+        public void consumeInSavepoint(Code afterwards) throws Exception {
+            undo(() -> Guard.consume(DataSourceUtils.getConnection(jdbc.getDataSource()), "credits", createId()));
+            afterwards.run();
         }
 
         public void rollBack() throws SQLException {
@@ -342,6 +349,13 @@ class ConsumerTest {
                 consumer.consume(createId(), credit, NOTHING);
                 deliverInOwn(createId(), () -> List.of(credit, consumer::rollBack, credit).forEach(Shop::run), NOTHING);
             });
+            new Trial(consumer, database, false).expectReport("has undone its guard row", () -> {
+                consumer.consume(createId(), credit, NOTHING);
+                consumer.consumeInSavepoint(credit);
+            });
+            assertTrue(assertThrows(SQLException.class, () -> Guard.unsigned(new DriverManagerDataSource(database))
+                    .consume("credits", createId(), (connection, call) -> connection.close())).getMessage()
+                    .contains("has closed the guard's connection"));
             String failure = database.equals(POSTGRESQL) ? "select missing"
                     : "signal sqlstate '40001' set mysql_errno = 1213"; // as after a deadlock
             expectReport("has caught an SQL error", () -> {

@@ -318,7 +318,8 @@ class ParticipantTest {
                 .properties("assent.nodes=" + Service.NODES, "server.port=" + port, "server.shutdown=immediate",
                         "spring.datasource.url=" + POSTGRESQL, "assent.strict=" + strict,
                         list == null ? "assent.intended="
-                                : "assent." + list + "=separate-writes,shared-guards,empty-actions,failed-requests,locks,sent-requests")
+                                : "assent." + list + "=separate-writes,shared-guards,empty-actions,failed-requests,locks,"
+                                        + "sent-requests")
                 .run()) {
             if (jta) {
                 checkRoutesWithoutTransaction(port);

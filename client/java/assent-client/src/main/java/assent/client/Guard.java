@@ -247,7 +247,9 @@ public final class Guard {
                 effect.apply(connection, call);
                 // If the effect swallows an error that ended the transaction, the commit would still succeed:
                 // PostgreSQL turns it into a rollback, and MariaDB has begun another after a deadlock.
-                if (!fenced) {
+                if (!fenced && connection.isClosed()) {
+                    throw new SQLException("the effect has closed the guard's connection, which rolls its work back");
+                } else if (!fenced) {
                     rows.markFinished();
                 }
             }

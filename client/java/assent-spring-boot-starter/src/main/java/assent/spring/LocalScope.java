@@ -27,6 +27,9 @@ final class LocalScope implements TransactionSynchronization {
     /** Whether a savepoint has been set since the guard's latest statement, and whether one like that has rolled back. */
     private boolean hasInnerSavepoint;
     private boolean hasUndoneWork;
+    /** Whether an earlier one has rolled back since that statement, and whether a write has followed such a rollback. */
+    private boolean hasUndoneGuard;
+    private boolean hasUnguardedWrite;
     /** That of the latest statement that has failed. */
     private Connection failed;
     private EscapeLog log;
@@ -49,11 +52,15 @@ final class LocalScope implements TransactionSynchronization {
 
     Object runOwnStatement(Statement statement, Connection connection, String sql, Execution execution) throws Throwable {
         usedOwnDatabase = true;
-        hasInnerSavepoint &= OwnSql.find() != OwnSql.GUARD;
+        if (OwnSql.find() == OwnSql.GUARD) {
+            hasInnerSavepoint = false;
+            hasUndoneGuard = false;
+        }
         try {
             Object result = execution.run();
             writer = writer == null && Jdbc.seemsToWrite(sql, result) ? connection : writer;
             if (OwnSql.find() == null) {
+                hasUnguardedWrite |= hasUndoneGuard && Jdbc.seemsToWrite(sql, result);
                 increments.noteResult(sql, Boolean.FALSE.equals(result) ? (Object) statement.getUpdateCount() : result);
             }
             return result;
@@ -72,6 +79,7 @@ final class LocalScope implements TransactionSynchronization {
     void noteSavepoint(boolean isRollback) {
         if (isRollback) {
             hasUndoneWork |= hasInnerSavepoint;
+            hasUndoneGuard = !hasInnerSavepoint;
             increments = new MissedIncrements();
         } else {
             hasInnerSavepoint = true;
@@ -84,6 +92,9 @@ final class LocalScope implements TransactionSynchronization {
             doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, "a savepoint has undone part of the guarded work "
                     + "of " + method + ", but a repetition skips all of it. Let the exception pass, or set the savepoint before "
                     + "the guard");
+        } else if (hasUnguardedWrite) { // it may only record the failure
+            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, method + " writes after a savepoint has undone "
+                    + "its guard row, so a repetition makes that write again. Enter the guard again after that rollback");
         }
     }
 
