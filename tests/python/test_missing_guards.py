@@ -38,6 +38,13 @@ def test_a_skipped_compensation_of_a_successful_action(assent_client, connection
         assert assent_client.state(assent_client.saga(steps).xid, wait=60).status == "ROLLED_BACK"
 
 
+@pytest.mark.parametrize("undo, fields, report", [
+    (None, {}, "logged"), ("", {}, ""), ("", {"concurrent": True}, "logged"), (None, {"on_failure": "retry"}, "")])
+def test_a_step_without_a_compensation(assent_client, caplog, undo, fields, report):
+    with expect_report(report, "has no compensation", caplog):
+        assent_client.saga([assent.Step("", undo), assent.Step("")], **fields)
+
+
 def test_the_node_logs_a_page_that_counts_as_success(assent_client, tmp_path_factory):
     bodies = {"/text": b"ok <html>", "/json": b'{"page": "<html>"}', "/page": b"\n<!DOCTYPE html><title>Shop</title>"}
     with servers.serve(lambda request: (200, bodies[request.target])) as url:

@@ -18,11 +18,16 @@ from ._errors import Error, OutcomeUnknown
 from ._guard import query_outcome, run_guarded
 from ._json import name_fields
 from ._local import is_connector, open_local
-from ._scope import install_early_hooks, watch_submission
+from ._scope import install_early_hooks, warn_once, watch_submission
 from ._single_use import SingleUse, make_context
 from ._state import State, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transaction import AsyncTransaction, Mode, Transaction, begin_new, check_urls, report, run_global
 from ._transport import Token, Trace, Transport, quote
+
+NO_COMPENSATION = (
+    "a step of a saga has no compensation, so its work stays if another step fails, although the saga is then "
+    'ROLLED_BACK: if there is nothing to undo, pass compensate_url=""'
+)
 
 
 class Step:
@@ -140,7 +145,11 @@ class AsyncClient(BaseClient):
 
     async def saga(self, /, steps: Sequence[Step], *, xid: str | None = None, wait: float = 0, **fields: Any) -> State:
         """Submit a saga, and wait up to `wait` seconds for its end.  A rollback is a state, not an exception."""
-        return await self._submit("transaction/saga", xid, wait, steps=[step._fields for step in steps], **fields)
+        named = [step._fields for step in steps]
+        exposed = named if fields.get("concurrent") and len(named) > 1 else named[:-1]
+        if fields.get("on_failure") != "retry" and any("compensateUrl" not in step for step in exposed):
+            warn_once(NO_COMPENSATION)
+        return await self._submit("transaction/saga", xid, wait, steps=named, **fields)
 
     async def tcc(
         self, /, branches: Sequence[Branch], *, xid: str | None = None, wait: float = 0, **fields: Any

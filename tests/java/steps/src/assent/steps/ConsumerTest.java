@@ -86,6 +86,9 @@ class ConsumerTest {
             entity.balance++;
             if (way.equals("flush")) {
                 entities.flush();
+                entities.refresh(entity);
+            } else if (way.equals("refresh")) {
+                entities.refresh(entity);
             } else if (way.equals("detach")) {
                 entities.detach(entity);
             }
@@ -376,6 +379,8 @@ class ConsumerTest {
                 new Trial(consumer, database, false).expectReport(isManual ? "was not flushed" : "loaded as read-only",
                         () -> consumer.creditUnwritten(account, 1, isManual));
             }
+            new Trial(consumer, database, false).expectReport("refresh() has dropped",
+                    () -> consumer.creditAndClear(account, "refresh"));
             expectReport("has dropped the change", () -> consumer.creditAndClear(account, ""));
         }
 

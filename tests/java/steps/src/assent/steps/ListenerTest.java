@@ -10,6 +10,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.client.AssentClient;
 import assent.client.Guard;
+import assent.client.Step;
 import assent.client.Tcc;
 import assent.jta.AssentJta;
 import jakarta.persistence.EntityManager;
@@ -171,6 +172,16 @@ class ListenerTest {
             worker.start();
             worker.join();
             assertEquals(leaks, collectWarnings("assent.jta", "The transaction manager closes", context::close).size());
+        }
+    }
+
+    @Test
+    void aSagaStepWithoutACompensationIsReported() {
+        try (ConfigurableApplicationContext context = start("")) {
+            assertEquals(List.of(0, 1), Stream.of("", null).map(undo -> collectWarnings("assent.client", "This may be",
+                    () -> context.getBean(AssentClient.class).saga(UUID.randomUUID().toString())
+                            .step(Step.of("first", "", null).compensate(undo)).step(Step.of("last", "", null))
+                            .submit(Duration.ZERO)).size()).toList());
         }
     }
 

@@ -29,6 +29,12 @@ public final class Saga {
 
     /** Submits the saga and waits up to {@code wait} for its end. A rollback is a state, not an exception. */
     public TransactionState submit(Duration wait) {
+        int exposed = Boolean.TRUE.equals(fields.get("concurrent")) && steps.size() > 1 ? steps.size() : steps.size() - 1;
+        if (!"retry".equals(fields.get("onFailure"))
+                && steps.stream().limit(Math.max(0, exposed)).anyMatch(step -> step.get("compensateUrl") == null)) {
+            CallSites.warnOnce("a step of a saga has no compensation, so its work stays if another step fails, although the "
+                    + "saga is then ROLLED_BACK. If there is nothing to undo, declare compensate(\"\")");
+        }
         return LocalTransaction.watchEnclosing(fields, client.postAndWait("/transaction/saga", fields, wait));
     }
 }

@@ -11,6 +11,9 @@ import org.hibernate.engine.spi.SessionImplementor;
 import org.hibernate.engine.spi.Status;
 import org.hibernate.event.service.spi.EventListenerRegistry;
 import org.hibernate.event.spi.EventType;
+import org.hibernate.event.spi.RefreshContext;
+import org.hibernate.event.spi.RefreshEvent;
+import org.hibernate.event.spi.RefreshEventListener;
 import org.hibernate.type.BasicType;
 import org.hibernate.type.Type;
 import org.springframework.transaction.support.TransactionSynchronization;
@@ -31,6 +34,7 @@ final class ClearedEntities implements TransactionSynchronization {
     /** Hibernate keeps no values of these. */
     private final Map<Object, Loaded> readOnlyLoads = new IdentityHashMap<>(0);
     private String dropped;
+    private EntityEntry refreshed;
 
     private record Loaded(EntityEntry entry, Object[] values) {
     }
@@ -52,6 +56,21 @@ final class ClearedEntities implements TransactionSynchronization {
             if (watch != null) { // the application means to drop the changes of this one
                 watch.loaded.remove(event.getObject());
                 watch.readOnlyLoads.remove(event.getObject());
+            }
+        });
+        events.getEventListenerGroup(EventType.REFRESH).prependListener(new RefreshEventListener() {
+            @Override
+            public void onRefresh(RefreshEvent event) {
+                ClearedEntities watch = find(event.getSession(), doubts);
+                if (watch != null && isUnwritten(event.getObject(), watch.loaded.get(event.getObject()))) {
+                    watch.refreshed = watch.loaded.get(event.getObject());
+                }
+            }
+
+            /** A cascade. */
+            @Override
+            public void onRefresh(RefreshEvent event, RefreshContext context) {
+                onRefresh(event);
             }
         });
         events.getEventListenerGroup(EventType.CLEAR).appendListener(event -> {
@@ -127,6 +146,10 @@ final class ClearedEntities implements TransactionSynchronization {
         if (!readOnly && session.isOpen() && session.getHibernateFlushMode() == FlushMode.MANUAL) {
             loaded.entrySet().stream().filter(each -> isUnwritten(each.getKey(), each.getValue())).findFirst()
                     .ifPresent(each -> warnOfChange(each.getValue(), "its session has FlushMode.MANUAL and was not flushed"));
+        }
+        if (refreshed != null) { // that is also the way to discard a change
+            doubts.warn(DoubtfulWork.CLEARED_ENTITIES, DoubtPolicy.Refusal.NEVER, "EntityManager.refresh() has dropped the "
+                    + "change of a " + refreshed.getEntityName() + ", but the other work commits. Flush first");
         }
         if (dropped != null) {
             doubts.report(DoubtfulWork.CLEARED_ENTITIES, DoubtPolicy.Refusal.IF_LISTED, "EntityManager.clear() has dropped the "
