@@ -2,6 +2,7 @@
 import asyncio
 import contextlib
 import dataclasses
+import itertools
 import secrets
 
 import httpx
@@ -288,16 +289,16 @@ def test_a_change_of_a_detached_object_is_reported(run_consumer, caplog):
 def test_a_reload_that_drops_a_change_is_reported(run_consumer, caplog):
     async def test(layer, guard, account):
         session = layer.handle
-        for method, flushes in ("refresh", True), ("expire_all", True), ("refresh", False), ("expire_all", False):
+        for method, flushes in itertools.product(("refresh", "expire_all", "expunge_all"), (True, False)):
             with expect_report("" if flushes else "logged", f"{method}() has dropped", caplog):
                 async with consume(guard, layer, secrets.token_hex(8)):
                     await layer.execute(f"update account set balance = balance + 1 where id = '{account}'")
                     (row := session.get(stacks.Account, account)).balance += 10
                     if flushes:
                         session.flush()
-                    session.refresh(row) if method == "refresh" else session.expire_all()
+                    session.refresh(row) if method == "refresh" else getattr(session, method)()
 
-    assert run_consumer(test) == 24
+    assert run_consumer(test) == 36
 
 
 @DJANGO

@@ -330,6 +330,19 @@ def test_a_compensation_that_may_not_match_its_step_is_logged(sqlite, caplog, fa
         assent.testing.check_steps(lambda: step(1), lambda: sqlite.run("select * from account"))
 
 
+def test_a_value_that_a_partial_binds_in_vain_is_reported(caplog):
+    def move(session, amount: int, sign: int = 1):
+        pass
+
+    def refund(session, amount: int, sign: int):
+        pass
+
+    with pytest.raises(TypeError, match="not the value that partial"):
+        assent.Steps(ENGINE).saga_step(compensate=functools.partial(move, sign=-1))(move)
+    with stacks.expect_report("logged", "not the value that partial", caplog):
+        assent.Steps(ENGINE).saga_step(compensate=functools.partial(refund, sign=-1))(move)
+
+
 @pytest.mark.parametrize("found, undone, message, report", [
     ("true", "true", "step credit", ""), ("true", "false", "cancel of the step credit has matched no row of account", "logged"),
     ("false", "false", "function of the step credit has matched no row of account", "logged"),

@@ -126,11 +126,25 @@ class Declaration:
                     f"{callback.name} has the parameter {min(unknown)}, but {function.name} has not: "
                     "a callback takes the step's arguments by their names, and its result as `result`"
                 )
+            self._check_bound_values(callback)
         if always_compensates and COMMITTED not in callbacks["cancel"].parameters:
             raise TypeError(
                 f"with always_compensate, {callbacks['cancel'].name} needs the parameter `committed`: "
                 "if that is false, the step's work in the database is rolled back already, and must not be undone"
             )
+
+    def _check_bound_values(self, callback: Function) -> None:
+        """The step's arguments replace those of a partial(), which may be meant as defaults."""
+        if not isinstance(bound := callback.call, functools.partial):
+            return
+        for name in sorted(bound.keywords.keys() & self.function.parameters.keys()):
+            message = (
+                f"a callback of the step {self.name} gets the step's argument {name}, and not the value that "
+                "partial() binds: call it from a function that lacks this parameter"
+            )
+            if bound.func is self.function.call:  # it would repeat the step
+                raise TypeError(message)
+            warn_once(message)
 
     def expects_change(self) -> bool:
         """Otherwise the callbacks can tell what the step has done."""

@@ -291,7 +291,9 @@ def wrap_reload(original: Callable[..., None]) -> Callable[..., None]:
 
     @functools.wraps(original)
     def reload(session: Session, /, *args: Any, **options: Any) -> None:
-        if isinstance(scope := current.get(), Block) and scope.is_open and len(args) < 2 and not options.get(NAMES):
+        scope, caller = current.get(), sys._getframe().f_back  # SQLAlchemy's own close() calls expunge_all()
+        is_own = caller is not None and caller.f_globals.get("__name__") == Session.__module__
+        if isinstance(scope, Block) and scope.is_open and not is_own and len(args) < 2 and not options.get(NAMES):
             changed = session.dirty
             if any(one in changed and session.is_modified(one) for one in args or changed):
                 scope.warn_before_commit(DROPPED.format(original.__name__))
@@ -300,7 +302,7 @@ def wrap_reload(original: Callable[..., None]) -> Callable[..., None]:
     return reload
 
 
-for method_name in "refresh", "expire_all":
+for method_name in "refresh", "expire_all", "expunge_all":
     setattr(Session, method_name, wrap_reload(vars(Session)[method_name]))
 
 
