@@ -177,6 +177,20 @@ def test_a_message_beside_an_increment_of_no_row_is_reported(run, caplog):
     run(test)
 
 
+@pytest.mark.parametrize("run", [stack for stack in STACKS if stack.server == "mariadb"], ids=str, indirect=True)
+def test_a_message_after_a_procedure_that_rolls_back_is_reported(run, mariadb, caplog):
+    async def test(sender):
+        for body, report in ("do 1", ""), ("rollback", "logged"):
+            mariadb.run(f"create or replace procedure decline() {body}")
+            with stacks.expect_report(report, "follows a procedure", caplog):
+                async with sender.begin():
+                    await sender.layer.execute(f"insert into account values ('{secrets.token_hex(8)}', 0)")
+                    await sender.layer.execute("call decline()")
+                    await sender.send("paid")
+
+    run(test)
+
+
 def test_only_what_commits_is_delivered(run, receiver, node_url):
     async def test(sender):
         with pytest.raises(KeyError):

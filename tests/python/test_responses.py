@@ -822,11 +822,12 @@ def test_a_repeated_call_that_writes_nothing_runs_its_hooks(participant):
 
 
 @pytest.mark.parametrize("kind", [kind for kind in KINDS if "driver" not in kind and "owned" not in kind])
-def test_ongoing_commits_only_work_that_has_begun(participant):
+def test_ongoing_commits_only_work_that_has_begun(participant, caplog):
     for _ in range(2):
         assert participant.call(respond_inside(425, amount=0)) == 425
-    for _ in range(2):
-        assert (participant.call(respond_inside(425)), participant.read_stored()) == (425, 110)
+    for report in "logged", "":
+        with stacks.expect_report(report, "a repetition skips the rest", caplog):
+            assert (participant.call(respond_inside(425)), participant.read_stored()) == (425, 110)
 
 
 @pytest.mark.parametrize("kind", [kind for kind in KINDS if "alias" in kind])

@@ -32,7 +32,7 @@ from ._handler import current_handler
 from ._held_blocks import check_unlock
 from ._local import check_other_connection, enlisted, finish_results, follow_statement
 from ._local_settings import LocalSettings
-from ._missed_rows import missed_outside
+from ._missed_rows import forget_transaction
 from ._savepoints import Effect, Span, find_scope, record_effect
 from ._scope import Enclosing, current, find_watching_scope, warn_once
 
@@ -337,7 +337,7 @@ def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
             usage.settings.forget()
     if all(outer._from_testcase for outer in wrapper.atomic_blocks):
         vars(wrapper)[HAS_WRITTEN] = False
-        missed_outside.pop(id(wrapper.connection), None)
+        forget_transaction(wrapper.connection)
     scope = find_scope()
     if atomic.durable and scope is not None and scope.is_joined and wrapper in blocks:
         scope.explain("atomic(durable=True) must commit at its end, which the work of a joined request cannot")

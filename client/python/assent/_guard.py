@@ -101,6 +101,10 @@ SENT_REQUEST = (
     "a guarded block has sent a request to {} and then failed.  Nothing undoes that request, and a repetition sends it "
     "again: use the outbox or a branch of its own, or send an idempotent request in assent.outside()"
 )
+PARTIAL = (
+    "a handler returns 425 or ONGOING from within its guarded block, which commits, so a repetition skips the rest: "
+    "raise assent.Refused(status=425) to roll back, or respond after the block if its work is complete"
+)
 NO_ACTION = (
     "the guard skips the compensation of the branch {!r}, although its action has succeeded, so the rollback may leave "
     "that work: enter the guard in the action too, on the same database"
@@ -198,6 +202,7 @@ class GuardedBlock:
     expects_change = True  # the compensation cannot tell whether there was one
     stored_token = 0
     is_committed = False
+    _may_be_partial = False  # a `return` has left it after a write
     is_delivered = False  # its call comes from outside, and is repeated after an exception
 
     def __init__(
@@ -444,6 +449,7 @@ class GuardedBlock:
             return
         can_hold = self._local.source is not None and handler.can_hold()
         if can_hold and (handler.is_declared or self._is_strict or is_left_by_return()):
+            self._may_be_partial = self._has_written and is_left_by_return()
             await self._local.hold()
             self._hold.enter_context(announce_hold(self._local.source, handler))
             end = functools.partial(self._end, self._stack.pop_all(), handler)
@@ -465,6 +471,8 @@ class GuardedBlock:
             async with stack:
                 if result in ("FAILURE", "ERROR") or (result == "ONGOING" and not self._has_written):
                     raise UnsuccessfulResponse
+                if result == "ONGOING" and self._may_be_partial:
+                    warn_once(PARTIAL)
                 if not await self._local.resume():
                     handler.doubt_success(self._report_idleness)
                 elif not await finish_rows(self._local, self._rows):

@@ -37,12 +37,22 @@ class MissedRows:
 
 # By the id of a driver's connection that is part of no block, those of its open transaction.
 missed_outside: dict[int, MissedRows] = {}
+callers: set[int] = set()  # those whose open transaction has called a procedure
+
+
+def forget_transaction(driver: object) -> None:
+    missed_outside.pop(id(driver), None)
+    callers.discard(id(driver))
 
 
 def note_outside_result(driver: object, sql: object, has_written: bool | None) -> None:
-    if not isinstance(sql, str) or (has_written and not missed_outside):
+    if not isinstance(sql, str):
         return
-    if (verb := sql.lstrip()[:11].lower()) == "rollback to":  # the application has noticed it
+    if (verb := sql.lstrip()[:11].lower()).startswith("call "):
+        if len(callers) >= CONNECTIONS_MAX:
+            callers.clear()
+        callers.add(id(driver))
+    elif verb == "rollback to":  # the application has noticed it
         missed_outside.pop(id(driver), None)
     elif missed := missed_outside.get(id(driver)):
         missed.note_result(sql, has_written)

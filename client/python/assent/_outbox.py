@@ -22,7 +22,7 @@ from ._call import Call
 from ._database import Database, PostgreSql, list_classes
 from ._errors import Error, OutcomeUnknown
 from ._local import enlisted
-from ._missed_rows import MissedRows, missed_outside
+from ._missed_rows import MissedRows, callers, missed_outside
 from ._outbox_message import Message, create_message
 from ._outbox_prepared import Prepared, Preparer, requeue_all, submit_all
 from ._outbox_table import Denied, Sender, Table, read_table, stamp_rows
@@ -33,6 +33,10 @@ if TYPE_CHECKING:
     from ._client import AsyncClient, BaseClient, Client
 
 NO_TRANSACTION = "send() needs an open transaction, but the connection commits each statement by itself"
+ENDED_BY_CALL = (
+    "a message follows a procedure that has committed or rolled back, so it is sent whatever has become of the earlier "
+    "writes: leave both to the transaction, and let the procedure signal its error"
+)
 MISSED = (
     "an update has added to or subtracted from no row of {}, or has failed, but the message of its transaction is "
     "sent: check its number of rows and raise an exception, or commit the transaction in assent.outside()"
@@ -114,6 +118,8 @@ async def open_sender(handle: object) -> FrameworkSender:
 
 
 async def check_transaction(sender: Sender) -> None:
+    if id(sender.database.connection) in callers and not await sender.database.has_transaction():
+        warn_once(ENDED_BY_CALL)
     if sender.database.is_autocommitting():
         await sender.query("select 1")  # some frameworks begin with the first statement
         if not await sender.database.has_transaction():
