@@ -359,6 +359,14 @@ class ConsumerTest {
             assertTrue(assertThrows(SQLException.class, () -> Guard.unsigned(new DriverManagerDataSource(database))
                     .consume("credits", createId(), (connection, call) -> connection.close())).getMessage()
                     .contains("has closed the guard's connection"));
+            for (String body : database.equals(MARIADB) ? List.of("do 1", "rollback") : List.<String>of()) {
+                consumer.run("create or replace procedure decline() " + body);
+                assertEquals(body.equals("rollback"), collectWarnings("assent.spring", "This may be", () -> deliver(() -> {
+                    consumer.consume(createId(), credit, NOTHING);
+                    deliverInOwn(createId(), () -> List.of(credit, () -> consumer.run("call decline()")).forEach(Shop::run),
+                            NOTHING);
+                })).toString().contains("a procedure has committed or rolled back"));
+            }
             String failure = database.equals(POSTGRESQL) ? "select missing"
                     : "signal sqlstate '40001' set mysql_errno = 1213"; // as after a deadlock
             expectReport("has caught an SQL error", () -> {

@@ -10,6 +10,7 @@ import assent.jta.internal.ServerWrites.Execution;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.regex.Pattern;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -17,12 +18,16 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 final class LocalScope implements TransactionSynchronization {
     private static final int MYSQL_DEADLOCK = 1213;
     private static final String POSTGRESQL_ABORTED = "25P02";
+    private static final Pattern CALL = Pattern.compile("[\\s{]*call\\b", Pattern.CASE_INSENSITIVE);
 
     private MissedIncrements increments = new MissedIncrements();
     private boolean usedOwnDatabase;
     /** That of the first write, and whether it has rolled back since. */
     private Connection writer;
     private boolean hasRolledBack;
+    /** A procedure of MySQL may end the transaction, which removes a marker. So would the end of an earlier savepoint. */
+    private boolean hasMarker;
+    private boolean hasSavepoint;
     private boolean hasLostWrites;
     /** Whether a savepoint has been set since the guard's latest statement, and whether one like that has rolled back. */
     private boolean hasInnerSavepoint;
@@ -56,6 +61,11 @@ final class LocalScope implements TransactionSynchronization {
             hasInnerSavepoint = false;
             hasUndoneGuard = false;
         }
+        if (writer == connection && !hasSavepoint && sql != null && CALL.matcher(sql).lookingAt()) {
+            hasSavepoint = true;
+            hasMarker = !connection.getMetaData().getDatabaseProductName().equals("PostgreSQL")
+                    && runSql(connection, "savepoint assent_call") == null;
+        }
         try {
             Object result = execution.run();
             writer = writer == null && Jdbc.seemsToWrite(sql, result) ? connection : writer;
@@ -77,6 +87,8 @@ final class LocalScope implements TransactionSynchronization {
     }
 
     void noteSavepoint(boolean isRollback) {
+        hasSavepoint = true;
+        hasMarker &= !isRollback;
         if (isRollback) {
             hasUndoneWork |= hasInnerSavepoint;
             hasUndoneGuard = !hasInnerSavepoint;
@@ -111,15 +123,26 @@ final class LocalScope implements TransactionSynchronization {
         } else if (hasRolledBack) { // it may have repeated those writes
             doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, work + " commits after Connection.rollback() has "
                     + "undone its earlier writes. Throw an exception instead");
+        } else if (hasMarker && runSql(writer, "release savepoint assent_call") != null) {
+            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, work + " commits after a procedure has committed "
+                    + "or rolled back its earlier writes. Leave both to the transaction, and let the procedure signal its error");
         }
+        hasMarker = false;
     }
 
     /** A rollback to a savepoint may have revived a transaction of PostgreSQL. */
     private static boolean isAborted(Connection connection) {
+        SQLException error = runSql(connection, "select 1");
+        return error != null && POSTGRESQL_ABORTED.equals(error.getSQLState());
+    }
+
+    /** Returns its error, or null. */
+    private static SQLException runSql(Connection connection, String sql) {
         try (Statement statement = connection.createStatement()) {
-            return !statement.execute("select 1");
+            statement.execute(sql);
+            return null;
         } catch (SQLException e) {
-            return POSTGRESQL_ABORTED.equals(e.getSQLState());
+            return e;
         }
     }
 
