@@ -935,7 +935,8 @@ def test_the_final_response_must_agree_with_the_work(sqlite, framework, monkeypa
     """The application responds to each exception with 200, and its middleware may replace the status."""
     def serve(request):
         for fails in {"retried": (True, False), "swallowed": (True,), "raised": (True,)}.get(way, (False,)):
-            with contextlib.suppress(*[KeyError] * (way != "raised")), guard.enter(sqlite.connect, request):
+            with contextlib.suppress(*[KeyError] * (way != "raised")), guard.enter(sqlite.connect, request) as call:
+                call.connection.execute("insert into account values (?, 0)", [secrets.token_hex(8)])
                 if fails:
                     raise KeyError
         return {}

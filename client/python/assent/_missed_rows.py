@@ -1,8 +1,14 @@
 """Finds the updates of a transaction that have failed or matched no row, although its other work commits."""
 
+from ._scope import warn_once
 from ._unseen_writes import INCREMENT, WRITE
 
 CONNECTIONS_MAX = 1000
+COMMITTING = "alter ", "analyze table", "create ", "drop ", "lock table", "optimize ", "rename ", "truncate "  # MySQL
+EARLY_COMMIT = (
+    "a statement such as CREATE or ANALYZE TABLE has committed a message early, so it is sent even if the rest of its "
+    "transaction fails: run that statement before the transaction"
+)
 
 
 class MissedRows:
@@ -37,22 +43,27 @@ class MissedRows:
 
 # By the id of a driver's connection that is part of no block, those of its open transaction.
 missed_outside: dict[int, MissedRows] = {}
-callers: set[int] = set()  # those whose open transaction has called a procedure
+callers: set[int] = set()  # those whose open transaction has called a procedure, or run DDL
+senders: set[int] = set()  # those of MySQL whose open transaction has a message
 
 
 def forget_transaction(driver: object) -> None:
     missed_outside.pop(id(driver), None)
     callers.discard(id(driver))
+    senders.discard(id(driver))
 
 
 def note_outside_result(driver: object, sql: object, has_written: bool | None) -> None:
     if not isinstance(sql, str):
         return
-    if (verb := sql.lstrip()[:11].lower()).startswith("call "):
+    verb = sql.lstrip()[:16].lower()
+    if id(driver) in senders and verb.startswith(COMMITTING) and "temporary" not in verb:
+        warn_once(EARLY_COMMIT)
+    elif verb.startswith(("call ", *COMMITTING)):
         if len(callers) >= CONNECTIONS_MAX:
             callers.clear()
         callers.add(id(driver))
-    elif verb == "rollback to":  # the application has noticed it
+    elif verb.startswith("rollback to"):  # the application has noticed it
         missed_outside.pop(id(driver), None)
     elif missed := missed_outside.get(id(driver)):
         missed.note_result(sql, has_written)

@@ -22,7 +22,7 @@ from ._call import Call
 from ._database import Database, PostgreSql, list_classes
 from ._errors import Error, OutcomeUnknown
 from ._local import enlisted
-from ._missed_rows import MissedRows, callers, missed_outside
+from ._missed_rows import MissedRows, callers, missed_outside, senders
 from ._outbox_message import Message, create_message
 from ._outbox_prepared import Prepared, Preparer, requeue_all, submit_all
 from ._outbox_table import Denied, Sender, Table, read_table, stamp_rows
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 NO_TRANSACTION = "send() needs an open transaction, but the connection commits each statement by itself"
 ENDED_BY_CALL = (
-    "a message follows a procedure that has committed or rolled back, so it is sent whatever has become of the earlier "
+    "a message follows a procedure or statement that has ended the transaction, so it is sent apart from the earlier "
     "writes: leave both to the transaction, and let the procedure signal its error"
 )
 MISSED = (
@@ -89,6 +89,7 @@ class Pending:
 
     async def after_end(self) -> None:
         """Never raises an Exception."""
+        senders.discard(id(self.database.connection))
         for outbox, table in self.tables.items():
             outbox._notify_leader(table)
         await submit_all(self.prepared)
@@ -323,6 +324,8 @@ class AsyncOutbox(BaseOutbox):
                 sender.watch_updates(self._report_skipped_update)
             await sender.flush()
         await check_transaction(sender)
+        if not sender.database.HAS_SETTINGS:
+            senders.add(id(sender.database.connection))
         pending = sender.get_pending()
         if local := enlisted.get(id(sender.database.connection)):
             local.before_commit[pending] = pending.before_commit
