@@ -91,6 +91,16 @@ class OutboxTest {
         }
     }
 
+    static class OwnMariadbPool extends OwnPool {
+        @Bean
+        @Override
+        HikariDataSource dataSource() {
+            HikariDataSource pool = new HikariDataSource();
+            pool.setDataSource(World.plain(MARIADB));
+            return pool;
+        }
+    }
+
     OutboxTest() throws IOException {
         receiver.createContext("/", exchange -> {
             try (exchange) {
@@ -242,6 +252,25 @@ class OutboxTest {
             log.setFilter(null);
         }
         assertTrue(warnings.toString().contains("a row of account has failed"), warnings.toString());
+    }
+
+    @Test
+    void aMessageThatDdlHasCommittedCausesAWarning() throws Exception {
+        List<String> warnings = new ArrayList<>();
+        Logger log = Logger.getLogger("assent.spring");
+        try (ConfigurableApplicationContext context = StarterTest.start(OwnMariadbPool.class, "assent.nodes=" + World.NODES,
+                "assent.outbox-resource=bank-b", "logging.level.assent.spring=warn")) {
+            DataSource pool = context.getBean(DataSource.class);
+            log.setFilter(entry -> warnings.add(Arrays.toString(entry.getParameters())));
+            assertThrows(ArithmeticException.class, () -> commit(new JdbcTransactionManager(pool), () -> {
+                context.getBean(Outbox.class).send(url, null, 1);
+                new JdbcTemplate(pool).execute("analyze table account");
+                throw new ArithmeticException();
+            }));
+        } finally {
+            log.setFilter(null);
+        }
+        assertTrue(warnings.toString().contains("a procedure or DDL has committed"), warnings.toString());
     }
 
     /** The cluster sees of a dead sender only that its connection ends and its further calls are missing. */

@@ -365,7 +365,7 @@ class ConsumerTest {
                     consumer.consume(createId(), credit, NOTHING);
                     deliverInOwn(createId(), () -> List.of(credit, () -> consumer.run("call decline()")).forEach(Shop::run),
                             NOTHING);
-                })).toString().contains("a procedure has committed or rolled back"));
+                })).toString().contains("a procedure or DDL has committed or rolled back"));
             }
             String failure = database.equals(POSTGRESQL) ? "select missing"
                     : "signal sqlstate '40001' set mysql_errno = 1213"; // as after a deadlock

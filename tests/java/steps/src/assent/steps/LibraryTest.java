@@ -49,6 +49,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.Arrays;
 import java.util.Comparator;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -99,6 +100,7 @@ import org.springframework.web.context.request.ServletRequestAttributes;
 
 /** What Jdbi, MyBatis, Hibernate and Spring do by themselves within a transaction, with {@code assent.strict=all}. */
 class LibraryTest {
+    private static final List<String> UNSPLIT = new CopyOnWriteArrayList<>();
     private static Service s;
     private static EntityManagerFactory unit;
     private static EntityManager entities;
@@ -200,6 +202,16 @@ class LibraryTest {
         }
 
         public void unsort(int script, SortedSet<String> names) {
+        }
+
+        @SagaStep(compensate = "unsplit")
+        public void split(int script, Set<String> names) {
+            Shop.runScript(script);
+        }
+
+        public void unsplit(int script, Set<String> names) {
+            Shop.runScript(script);
+            UNSPLIT.addAll(names);
         }
 
         @SagaStep(compensate = "refund")
@@ -684,6 +696,13 @@ class LibraryTest {
             assertEquals(commits ? List.of() : List.of(tcc.xid()), StepsTest.collectWarnings("assent.client", "The saga",
                     () -> s.run(commits, () -> tcc.commit(Duration.ZERO))));
         }
+    }
+
+    @Test
+    void aSetKeepsItsOrder() throws Exception {
+        List<String> names = List.of("f", "a", "c");
+        Service.awaitEnd(s.run(false, () -> steps.split(store(write), new LinkedHashSet<>(names))));
+        assertEquals(names, UNSPLIT);
     }
 
     @Test

@@ -18,14 +18,16 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 final class LocalScope implements TransactionSynchronization {
     private static final int MYSQL_DEADLOCK = 1213;
     private static final String POSTGRESQL_ABORTED = "25P02";
-    private static final Pattern CALL = Pattern.compile("[\\s{]*call\\b", Pattern.CASE_INSENSITIVE);
+    private static final Pattern MAY_END = Pattern.compile(
+            "[\\s{]*(?:call|alter|analyze|begin|commit|create|drop|lock|optimize|rename|repair|start|truncate)\\b",
+            Pattern.CASE_INSENSITIVE);
 
     private MissedIncrements increments = new MissedIncrements();
     private boolean usedOwnDatabase;
     /** That of the first write, and whether it has rolled back since. */
     private Connection writer;
     private boolean hasRolledBack;
-    /** A procedure of MySQL may end the transaction, which removes a marker. So would the end of an earlier savepoint. */
+    /** A procedure or DDL of MySQL may end the transaction, which removes a marker. So would the end of an earlier savepoint. */
     private boolean hasMarker;
     private boolean hasSavepoint;
     private boolean hasLostWrites;
@@ -61,7 +63,7 @@ final class LocalScope implements TransactionSynchronization {
             hasInnerSavepoint = false;
             hasUndoneGuard = false;
         }
-        if (writer == connection && !hasSavepoint && sql != null && CALL.matcher(sql).lookingAt()) {
+        if (writer == connection && !hasSavepoint && sql != null && MAY_END.matcher(sql).lookingAt()) {
             hasSavepoint = true;
             hasMarker = !connection.getMetaData().getDatabaseProductName().equals("PostgreSQL")
                     && runSql(connection, "savepoint assent_call") == null;
@@ -123,9 +125,16 @@ final class LocalScope implements TransactionSynchronization {
         } else if (hasRolledBack) { // it may have repeated those writes
             doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, work + " commits after Connection.rollback() has "
                     + "undone its earlier writes. Throw an exception instead");
-        } else if (hasMarker && runSql(writer, "release savepoint assent_call") != null) {
-            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, work + " commits after a procedure has committed "
-                    + "or rolled back its earlier writes. Leave both to the transaction, and let the procedure signal its error");
+        }
+        checkMarker(doubts, work);
+    }
+
+    /** Call it before the commit or the rollback. */
+    void checkMarker(DoubtPolicy doubts, String work) {
+        if (hasMarker && !hasLostWrites && !hasRolledBack && runSql(writer, "release savepoint assent_call") != null) {
+            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, work + " has gone on after a procedure or DDL has "
+                    + "committed or rolled back its earlier writes. Run DDL before the transaction, and let a procedure signal "
+                    + "its error");
         }
         hasMarker = false;
     }

@@ -225,6 +225,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         @Override
         public void beforeCompletion() {
             completing = true;
+            LocalScope.find().checkMarker(doubts, "a transaction with a message");
             try {
                 if (!scheduled) {
                     stampRows();

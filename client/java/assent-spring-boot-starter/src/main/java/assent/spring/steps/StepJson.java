@@ -15,10 +15,12 @@ import com.fasterxml.jackson.databind.deser.AbstractDeserializer;
 import com.fasterxml.jackson.databind.deser.BeanDeserializerBase;
 import com.fasterxml.jackson.databind.deser.DefaultDeserializationContext;
 import com.fasterxml.jackson.databind.json.JsonMapper;
+import com.fasterxml.jackson.databind.module.SimpleModule;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Type;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -35,7 +37,9 @@ final class StepJson {
 
     /** The application's own mapper is not used, because its settings serve its API and may change with that. */
     StepJson(List<Module> modules) {
-        mapper = JsonMapper.builder().findAndAddModules().addModule(new Timestamps()).addModules(modules)
+        mapper = JsonMapper.builder().findAndAddModules().addModule(new Timestamps())
+                .addModule(new SimpleModule("ordered sets").addAbstractTypeMapping(Set.class, LinkedHashSet.class))
+                .addModules(modules)
                 .visibility(PropertyAccessor.FIELD, JsonAutoDetect.Visibility.ANY)
                 .enable(MapperFeature.REQUIRE_SETTERS_FOR_GETTERS, MapperFeature.PROPAGATE_TRANSIENT_MARKER)
                 .disable(MapperFeature.ALLOW_COERCION_OF_SCALARS)
