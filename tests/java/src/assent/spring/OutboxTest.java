@@ -424,11 +424,12 @@ class OutboxTest {
             context.registerBean(Outbox.class, () -> new Outbox(CLIENT, "bank-a", source));
             context.refresh();
             commit(new JdbcTransactionManager(source), () -> List.of(new Placed(7), new Paid(8, "4111"), Payload.ofJson("[ 1 ]"),
-                    new byte[] {'a', 0}).forEach(payload -> context.getBean(Outbox.class).send(url, key.getBytes(), payload)));
+                    new byte[] {'a', 0}, List.of(10, 20).iterator())
+                    .forEach(payload -> context.getBean(Outbox.class).send(url, key.getBytes(), payload)));
         }
-        World.await("they arrive", () -> received.size() >= 4);
+        World.await("they arrive", () -> received.size() >= 5);
         assertEquals(List.of(plain, "library".equals(choice) ? "{\"orderId\":8,\"cardNumber\":\"4111\"}" : "{\"order_id\":8}",
-                "[ 1 ]", "a\0"), received);
+                "[ 1 ]", "a\0", "[10,20]"), received);
     }
 
     /** A JDBC manager shows its commit only to a listener, which it has as a bean. */

@@ -53,6 +53,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Properties;
 import java.util.Set;
 import java.util.SortedSet;
 import java.util.TimeZone;
@@ -62,6 +63,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.FutureTask;
 import java.util.function.Consumer;
+import java.util.stream.Stream;
 import org.apache.ibatis.annotations.CacheNamespace;
 import org.apache.ibatis.annotations.Select;
 import org.apache.ibatis.annotations.Update;
@@ -212,6 +214,14 @@ class LibraryTest {
         public void unsplit(int script, Set<String> names) {
             Shop.runScript(script);
             UNSPLIT.addAll(names);
+        }
+
+        @SagaStep(compensate = "unrate")
+        public void rate(int script, Properties tariff, List<Quote> quotes) {
+            Shop.runScript(script);
+        }
+
+        public void unrate(int script, Properties tariff, List<Quote> quotes) {
         }
 
         @SagaStep(compensate = "refund")
@@ -703,6 +713,16 @@ class LibraryTest {
         List<String> names = List.of("f", "a", "c");
         Service.awaitEnd(s.run(false, () -> steps.split(store(write), new LinkedHashSet<>(names))));
         assertEquals(names, UNSPLIT);
+    }
+
+    @Test
+    void lostDefaultsAndIdentitiesAreReported() {
+        Properties tariff = new Properties();
+        tariff.setProperty("tax", "5");
+        Quote quote = new Quote();
+        assertEquals(List.of(0, 2), Stream.of(true, false).map(isPlain -> StepsTest.collectWarnings("assent.spring",
+                "This may be", () -> s.run(true, () -> steps.rate(store(write), isPlain ? tariff : new Properties(tariff),
+                        List.of(quote, isPlain ? new Quote() : quote)))).size()).toList());
     }
 
     @Test

@@ -60,14 +60,20 @@ final class OutboxJson implements Function<Object, String> {
         if (choice == Choice.APPLICATION) {
             return writeOwn(payload);
         }
+        String own;
+        try {
+            own = writeOwn(payload);
+        } catch (IllegalArgumentException e) {
+            own = null;
+        }
         String released;
         try {
             released = Payload.writeJson(payload);
         } catch (IllegalArgumentException e) { // it needs a serializer of the application
-            return writeOwn(payload);
+            return own != null ? own : writeOwn(payload);
         }
         try {
-            return choose(payload, writeOwn(payload), released);
+            return choose(payload, own != null ? own : writeOwn(payload), released);
         } catch (IllegalArgumentException | JsonProcessingException e) {
             report(payload, "cannot write it, so assent's own JSON is sent");
             return released;
@@ -83,6 +89,9 @@ final class OutboxJson implements Function<Object, String> {
         JsonNode releasedTree = READER.readTree(released);
         if (countValues(ownTree) < countValues(releasedTree)) {
             report(payload, "hides a value that version 0.3 of assent has published; its JSON is sent");
+            return own;
+        }
+        if (countValues(READER.readTree(writeOwn(payload))) < countValues(ownTree)) { // an iterator can be read only once
             return own;
         }
         if (!ownTree.equals(releasedTree)) {

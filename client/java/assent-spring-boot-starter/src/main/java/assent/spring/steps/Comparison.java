@@ -11,6 +11,7 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.Properties;
 import java.util.Set;
 import java.util.SortedMap;
 import java.util.SortedSet;
@@ -44,6 +45,9 @@ public final class Comparison {
         if (findComparator(value) != null && findComparator(copy) == null) {
             visitor.accept(new Loss("its comparator as JSON, so its callbacks get other lookups and another order. Pass a list "
                     + "or a plain map"));
+        }
+        if (value instanceof Properties all && all.stringPropertyNames().stream().anyMatch(name -> !all.containsKey(name))) {
+            visitor.accept(new Loss("the defaults of its Properties. Pass a map with all values"));
         }
         if (value == copy) {
             return null;
@@ -81,8 +85,14 @@ public final class Comparison {
             return " changes its size";
         }
         Iterator<?> inOrder = others.iterator();
+        Map<Object, Object> copies = new IdentityHashMap<>();
         for (Object element : elements) {
-            String difference = findDifference(element, inOrder.next());
+            Object copy = inOrder.next();
+            Object earlier = copies.put(element, copy);
+            if (earlier != null && !Objects.deepEquals(earlier, copy)) {
+                visitor.accept(new Loss("the identity of an element that occurs twice and has no equals(). Pass records or ids"));
+            }
+            String difference = findDifference(element, copy);
             if (difference != null && !(others instanceof Set<?> set
                     && (element == null || isPlatformClass(element.getClass()) ? set.contains(element)
                             : set.stream().anyMatch(other -> findDifference(element, other) == null)))) {
