@@ -109,6 +109,11 @@ def test_a_consumer_that_returns_an_error_from_its_block(connection, caplog, sta
         assert app.test_client().post("/").status_code == status
 
 
+def test_an_id_that_stands_for_a_missing_one(connection, caplog):
+    with expect_report("logged", "has the id 'None'", caplog), UNSIGNED.consume(connection, {"id": "None"}, consumer="credits"):
+        pass
+
+
 def test_a_block_in_a_stream(connection, caplog):
     def stream(request):
         yield "working"

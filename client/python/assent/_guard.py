@@ -559,6 +559,8 @@ def parse_delivery(found: object, consumer: str) -> Call:
     text = found.decode() if isinstance(found, bytes) else found
     if not isinstance(text, str):
         raise ValueError("the message has no header `id` or `Assent-Message-Id`, which would reveal a repetition")
+    if text in ("None", "null", "undefined"):
+        warn_once(f"a message has the id {text!r}, so all later ones with that id are skipped: give each its own")
     for name, value, limit in ("the header `id`", text, ID_BYTES_MAX), ("consumer", consumer, ID_BYTES_MAX - 9):
         if not 0 < len(value.encode()) <= limit or re.search(r"[\x00-\x1f\x7f]", value):
             raise ValueError(f"{name} needs 1 to {limit} bytes without control characters")
