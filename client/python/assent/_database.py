@@ -99,8 +99,8 @@ class Database:
         "insert into {table} as b (xid, branch, state, token) values (?, ?, ?, ?) "
         "on conflict (xid, branch) do update set calls = b.calls + 1 returning state, token, calls"
     )
-    HAS_RETURNING: ClassVar[bool] = True
-    row_count = 0  # of the library's last statement; known only without RETURNING
+    COUNTS_ROWS: ClassVar[bool] = False
+    row_count = 0  # of the library's last statement, if the class counts rows
     HAS_SETTINGS: ClassVar[bool] = False  # which a rollback to a savepoint restores
     FOR_UPDATE: ClassVar[str] = " for update"
     NO_SNAPSHOT: ClassVar[str] = ""  # keeps a query from fixing the snapshot of the later statements
@@ -436,6 +436,7 @@ class Psycopg(PostgreSql):
 
     # Follows a statement that ends the transaction, if the driver insists on ending one itself.
     REOPEN: ClassVar[str] = ""
+    COUNTS_ROWS = True
 
     async def _fetch(self, sql: str, *values: str | int) -> list[Row]:
         import psycopg
@@ -444,6 +445,7 @@ class Psycopg(PostgreSql):
         factory: Any = psycopg.AsyncCursor if self.is_async else psycopg.Cursor
         cursor = factory(self.connection, row_factory=psycopg.rows.tuple_row)
         await resolve(cursor.execute(sql.replace("?", "%s"), values or None, prepare=False))
+        self.row_count = cursor.rowcount
         # A pipeline has no result yet.  `description` would look up the type of each column.
         has_rows = cursor.pgresult is not None and cursor.pgresult.nfields
         return await resolve(cursor.fetchall()) if has_rows else []
@@ -516,6 +518,7 @@ class Psycopg2(Psycopg):
 
         with self.connection.cursor(cursor_factory=psycopg2.extensions.cursor) as cursor:
             cursor.execute(sql.replace("?", "%s"), values or None)
+            self.row_count = cursor.rowcount
             return cursor.fetchall() if cursor.description else []
 
     def _hook_cursors(self) -> bool:
@@ -660,7 +663,7 @@ class MySql(Database):
     UPSERT = (
         "insert into {table} (xid, branch, state, token) values (?, ?, ?, ?) on duplicate key update calls = calls + 1"
     )
-    HAS_RETURNING = False
+    COUNTS_ROWS = True
     NO_SNAPSHOT = " lock in share mode"
     NOW = "now(6)"
     KINDS = ("mariadb", "mysql")

@@ -26,11 +26,14 @@ VERDICTS = {
     TOMBSTONE: {TRIED: "LATE", UNBOUND: "CONFLICT", TOMBSTONE: "DUPLICATE"},
 }
 
-# Saves a round trip on PostgreSQL.
+# Saves a round trip on PostgreSQL.  The drivers spend time on each parameter and each column of the result.
 UPSERT_BOTH = (
-    f"with scoped as ({Database.UPSERT}), plain as ("
-    + Database.UPSERT.replace("values (?, ?, ?, ?)", f"select ?, ?, ?, ? from scoped where state in {SHARED, UNBOUND}")
-    + ") select * from scoped left join plain on true"
+    f"with scoped as ({Database.UPSERT.replace('?, ?)', f'{SHARED}, ?)')}, branch), plain as ("
+    + Database.UPSERT.replace(
+        "values (?, ?, ?, ?)", f"select ?, branch, {{state}}, {CLAIMED} from scoped where state in {SHARED, UNBOUND}"
+    )
+    + ") select pg_catalog.concat_ws(' ', s.state, s.token, s.calls, p.state, p.token, p.calls) "
+    "from scoped s left join plain p on true"
 )
 
 # The row whose token identifies a database with steps.  Its state is 0, which nothing prunes.
@@ -140,10 +143,10 @@ class Rows:
         """In one round trip.  False: the row does not have the state `old`."""
         database = self._database
         sql = (
-            f"update {self._table} set state = ?, update_time = {database.NOW} "
-            f"where xid = ? and branch = ? and state = ?{' returning state' if database.HAS_RETURNING else ''}"
+            f"update {self._table} set state = {new:d}, update_time = {database.NOW} "
+            f"where xid = ? and branch = ? and state = {old:d}{'' if database.COUNTS_ROWS else ' returning state'}"
         )
-        found = await database.execute(sql, new, key, self._call.branch, old)
+        found = await database.execute(sql, key, self._call.branch)
         if is_replaced := found is not None or database.row_count == 1:
             self._state = new
         return is_replaced
@@ -185,10 +188,10 @@ class Rows:
         if not isinstance(database, PostgreSql) or self._first == UNBOUND:
             found = await self._insert_or_lock(self._key, Row(SHARED, call.token))
             return found, await self._lock_plain(CLAIMED) if found is None or found.state in (SHARED, UNBOUND) else None
-        values = self._key, call.branch, SHARED, call.token, call.xid, call.branch, self._initial, CLAIMED
-        both = await database.execute(UPSERT_BOTH.format(table=self._table), *values)
-        assert both is not None
-        return None if both[2] == 1 else Row(*both[:2]), None if both[5] in (1, None) else Row(*both[3:5])
+        sql = UPSERT_BOTH.format(table=self._table, state=self._initial)
+        found_rows = await database.fetch(sql, self._key, call.branch, call.token, call.xid)
+        both = [*map(int, found_rows[0][0].split())]
+        return None if both[2] == 1 else Row(*both[:2]), None if both[5:] in ([1], []) else Row(*both[3:5])
 
     def _may_adopt(self, plain: Row) -> bool:
         if plain.token == 0:  # written by an application's own try, which the coordinator does not repeat
