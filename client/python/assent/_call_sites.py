@@ -14,11 +14,13 @@ import threading
 import traceback
 from collections.abc import Iterator, Sequence
 from types import CodeType, FrameType, FunctionType, MethodType, NoneType
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from ._call import Call, make_scoped_key
 from ._overwrites import RowKey
 from ._scope import Block, current, is_incidental, warn_once
+
+T = TypeVar("T")
 
 CALLS_MAX = 4096
 SITES_MAX = 8
@@ -69,10 +71,19 @@ class Summary(reprlib.Repr):
         return repr(x) if type(x) in (float, decimal.Decimal) else type(x).__name__
 
 
+class Recent(collections.OrderedDict[tuple[str, ...], T]):
+    """Forgets its oldest entries."""
+
+    def __setitem__(self, key: tuple[str, ...], value: T) -> None:
+        super().__setitem__(key, value)
+        if len(self) > CALLS_MAX:
+            self.popitem(last=False)
+
+
 summary = Summary()
-entries: collections.OrderedDict[tuple[str, str, str], Entry] = collections.OrderedDict()  # of recent calls
-requests: collections.OrderedDict[tuple[str, str, str], int] = collections.OrderedDict()  # their hashes
-names: collections.OrderedDict[tuple[str, str], tuple[str, object]] = collections.OrderedDict()
+entries = Recent[Entry]()
+requests = Recent[int]()  # their hashes
+names = Recent[tuple[str, object]]()  # by message and site, the first consumer's name and header
 entries_lock = threading.RLock()  # a log handler may enter the guard
 consumers: set[CodeType] = set()  # the functions that have entered `consume()`, or have called one that has
 # The last `consume()` has not returned: a write is that of its hooks, or records its failure.
@@ -123,8 +134,6 @@ def compare_name(call: Call, site: str, header: object) -> None:
     name, first = names.setdefault((call.xid, site), (call.branch, header))
     if name != call.branch and first is not header:
         warn_once(OTHER_NAME.format(site))
-    if len(names) > CALLS_MAX:
-        names.popitem(last=False)
 
 
 def note_entry(call: Call, verdict: str, header: object = None) -> None:
@@ -149,8 +158,6 @@ def note_entry(call: Call, verdict: str, header: object = None) -> None:
         earlier = entries.get(key)
         if verdict == "RUN":
             entries[key] = Entry((*(earlier.sites if earlier else ()), site)[-SITES_MAX:], header, values)
-        if len(entries) > CALLS_MAX:
-            entries.popitem(last=False)
     if verdict != "DUPLICATE" or earlier is None:
         return
     if site not in earlier.sites:
@@ -167,8 +174,6 @@ def compare_request(call: Call, verdict: str, target: str) -> None:
     with entries_lock:
         if verdict == "RUN":
             requests[key] = digest
-        if len(requests) > CALLS_MAX:
-            requests.popitem(last=False)
         is_other = verdict == "DUPLICATE" and requests.get(key, digest) != digest
     if is_other:
         warn_once(OTHER_REQUEST.format(call.op))

@@ -87,7 +87,7 @@ def watch_module(name: str) -> None:
 
 
 @functools.lru_cache(maxsize=100)
-def derive_cursor(base: type) -> type:
+def derive_consumer_cursor(base: type) -> type:
     methods = {name: wrap_method(getattr(base, name)) for name in ("execute", "executemany")}
     return base if hasattr(base, "_assent") else type(base.__name__, (base,), methods | {"_assent": None})
 
@@ -98,7 +98,7 @@ def watch_consumer(local: Local, is_first: bool) -> None:
         return
     connection, changes = local.database.connection, local.database.count_changes()
     if isinstance(local.database, Psycopg2) and isinstance(factory := connection.cursor_factory, type | None):
-        connection.cursor_factory = derive_cursor(factory or sys.modules["psycopg2.extensions"].cursor)
+        connection.cursor_factory = derive_consumer_cursor(factory or sys.modules["psycopg2.extensions"].cursor)
     skipped_delivery.set(None if is_first or changes is None else (connection, changes))
 
 

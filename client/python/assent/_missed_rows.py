@@ -1,5 +1,7 @@
 """Finds the updates of a transaction that have failed or matched no row, although its other work commits."""
 
+import dataclasses
+
 from ._scope import warn_once
 from ._unseen_writes import INCREMENT, WRITE
 
@@ -41,33 +43,37 @@ class MissedRows:
         return sorted(self._unmatched | self._failed)
 
 
-# By the id of a driver's connection that is part of no block, those of its open transaction.
-missed_outside: dict[int, MissedRows] = {}
-callers: set[int] = set()  # those whose open transaction has called a procedure, or run DDL
-senders: set[int] = set()  # those of MySQL whose open transaction has a message
+@dataclasses.dataclass
+class OutsideTransaction:
+    """The open transaction of a connection that is part of no block."""
+
+    missed: MissedRows = dataclasses.field(default_factory=MissedRows)
+    may_have_ended: bool = False  # it has called a procedure, or run DDL
+    has_message: bool = False  # on MariaDB or MySQL
+
+
+transactions: dict[int, OutsideTransaction] = {}  # by the id of the driver's connection
+
+
+def get_outside_transaction(driver: object) -> OutsideTransaction:
+    if id(driver) not in transactions and len(transactions) >= CONNECTIONS_MAX:  # most have been closed
+        transactions.clear()
+    return transactions.setdefault(id(driver), OutsideTransaction())
 
 
 def forget_transaction(driver: object) -> None:
-    missed_outside.pop(id(driver), None)
-    callers.discard(id(driver))
-    senders.discard(id(driver))
+    transactions.pop(id(driver), None)
 
 
 def note_outside_result(driver: object, sql: object, has_written: bool | None) -> None:
     if not isinstance(sql, str):
         return
-    verb = sql.lstrip()[:16].lower()
-    if id(driver) in senders and verb.startswith(COMMITTING) and "temporary" not in verb:
+    verb, known = sql.lstrip()[:16].lower(), transactions.get(id(driver))
+    if known and known.has_message and verb.startswith(COMMITTING) and "temporary" not in verb:
         warn_once(EARLY_COMMIT)
     elif verb.startswith(("call ", *COMMITTING)):
-        if len(callers) >= CONNECTIONS_MAX:
-            callers.clear()
-        callers.add(id(driver))
-    elif verb.startswith("rollback to"):  # the application has noticed it
-        missed_outside.pop(id(driver), None)
-    elif missed := missed_outside.get(id(driver)):
-        missed.note_result(sql, has_written)
-    elif verb.startswith("update") and not has_written:
-        if len(missed_outside) >= CONNECTIONS_MAX:  # most have been closed
-            missed_outside.clear()
-        missed_outside.setdefault(id(driver), MissedRows()).note_result(sql, has_written)
+        get_outside_transaction(driver).may_have_ended = True
+    elif known and verb.startswith("rollback to"):  # the application has noticed it
+        known.missed = MissedRows()
+    elif known or (verb.startswith("update") and not has_written):
+        get_outside_transaction(driver).missed.note_result(sql, has_written)

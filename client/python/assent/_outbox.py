@@ -22,7 +22,7 @@ from ._call import Call
 from ._database import Database, PostgreSql, list_classes
 from ._errors import Error, OutcomeUnknown
 from ._local import enlisted
-from ._missed_rows import MissedRows, callers, missed_outside, senders
+from ._missed_rows import MissedRows, get_outside_transaction
 from ._outbox_message import Message, create_message
 from ._outbox_prepared import Prepared, Preparer, requeue_all, submit_all
 from ._outbox_table import Denied, Sender, Table, read_table, stamp_rows
@@ -76,7 +76,9 @@ class Pending:
         """Call it before the commit.  The other transactions of a block's thread may be part of that block."""
         if (self.tables or self.prepared) and id(self.database.connection) not in enlisted:
             check_sent_messages(hooks, own)
-            for table in missed_outside.pop(id(self.database.connection), MissedRows()).list_tables():
+            known = get_outside_transaction(self.database.connection)
+            tables, known.missed = known.missed.list_tables(), MissedRows()
+            for table in tables:
                 if (scope := current.get()) is None or not scope.is_deliberate:
                     warn_once(MISSED.format(table))
 
@@ -89,7 +91,7 @@ class Pending:
 
     async def after_end(self) -> None:
         """Never raises an Exception."""
-        senders.discard(id(self.database.connection))
+        get_outside_transaction(self.database.connection).has_message = False
         for outbox, table in self.tables.items():
             outbox._notify_leader(table)
         await submit_all(self.prepared)
@@ -119,7 +121,8 @@ async def open_sender(handle: object) -> FrameworkSender:
 
 
 async def check_transaction(sender: Sender) -> None:
-    if id(sender.database.connection) in callers and not await sender.database.has_transaction():
+    database = sender.database
+    if get_outside_transaction(database.connection).may_have_ended and not await database.has_transaction():
         warn_once(ENDED_BY_CALL)
     if sender.database.is_autocommitting():
         await sender.query("select 1")  # some frameworks begin with the first statement
@@ -324,8 +327,7 @@ class AsyncOutbox(BaseOutbox):
                 sender.watch_updates(self._report_skipped_update)
             await sender.flush()
         await check_transaction(sender)
-        if not sender.database.HAS_SETTINGS:
-            senders.add(id(sender.database.connection))
+        get_outside_transaction(sender.database.connection).has_message = not sender.database.HAS_SETTINGS
         pending = sender.get_pending()
         if local := enlisted.get(id(sender.database.connection)):
             local.before_commit[pending] = pending.before_commit

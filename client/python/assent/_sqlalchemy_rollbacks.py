@@ -17,7 +17,7 @@ from . import _sqlalchemy_overwrites  # noqa: F401  (for its listeners)
 from ._foreign import has_written, is_insert
 from ._handler import identify_caller
 from ._local import check_other_connection, enlisted, find_markers, finish_results, follow_statement
-from ._missed_rows import callers, forget_transaction, missed_outside, senders
+from ._missed_rows import forget_transaction, transactions
 from ._savepoints import Effect, Span, find_scope, record_effect
 from ._scope import Block, Enclosing, Scope, current, warn_once
 from ._sqlalchemy_hooks import (
@@ -338,7 +338,7 @@ def record_write(connection: Connection, cursor: Any, sql: str, parameters: obje
 
 @event.listens_for(Engine, "begin")
 def forget_increments(connection: Connection) -> None:
-    if missed_outside or callers or senders:
+    if transactions:
         forget_transaction(connection.connection.driver_connection)
 
 
