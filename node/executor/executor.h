@@ -12,6 +12,7 @@
  *   Assent-Op                   "confirm", "cancel", "action", "compensate", "try", "query" or "callback"
  *   Assent-Token                fencing token in decimal; larger for later decisions: refuse older ones
  *   Assent-Attempt              0 for the first call
+ *   Assent-Action               "SUCCESS" in a compensation whose action has succeeded
  *   traceparent                 as given with the begin, or the span of this call (span_ids.h)
  *
  * followed by the branch's own headers and those of the transaction; the body is the payload.  Transactions
