@@ -40,6 +40,7 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.FutureTask;
+import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 import java.util.logging.Logger;
 import javax.sql.DataSource;
@@ -236,41 +237,36 @@ class OutboxTest {
         }
     }
 
-    @Test
-    void aFailedIncrementBesideAMessageCausesAWarning() {
+    private static void assertWarning(String text, Class<?> pool, String resource, BiConsumer<DataSource, Outbox> work) {
         List<String> warnings = new ArrayList<>();
         Logger log = Logger.getLogger("assent.spring");
-        try (ConfigurableApplicationContext context = StarterTest.start(OwnPool.class, "assent.nodes=" + World.NODES,
-                "assent.outbox-resource=bank-a", "logging.level.assent.spring=warn")) {
-            DataSource pool = context.getBean(DataSource.class);
+        try (ConfigurableApplicationContext context = StarterTest.start(pool, "assent.nodes=" + World.NODES,
+                "assent.outbox-resource=" + resource, "logging.level.assent.spring=warn")) {
             log.setFilter(entry -> warnings.add(Arrays.toString(entry.getParameters())));
-            commit(new JdbcTransactionManager(pool), () -> {
-                context.getBean(Outbox.class).send(url, key, 1);
-                new FutureTask<>(() -> new JdbcTemplate(pool).update("update account set balance = balance - missing")).run();
-            });
+            work.accept(context.getBean(DataSource.class), context.getBean(Outbox.class));
         } finally {
             log.setFilter(null);
         }
-        assertTrue(warnings.toString().contains("a row of account has failed"), warnings.toString());
+        assertTrue(warnings.toString().contains(text), warnings.toString());
     }
 
     @Test
-    void aMessageThatDdlHasCommittedCausesAWarning() throws Exception {
-        List<String> warnings = new ArrayList<>();
-        Logger log = Logger.getLogger("assent.spring");
-        try (ConfigurableApplicationContext context = StarterTest.start(OwnMariadbPool.class, "assent.nodes=" + World.NODES,
-                "assent.outbox-resource=bank-b", "logging.level.assent.spring=warn")) {
-            DataSource pool = context.getBean(DataSource.class);
-            log.setFilter(entry -> warnings.add(Arrays.toString(entry.getParameters())));
-            assertThrows(ArithmeticException.class, () -> commit(new JdbcTransactionManager(pool), () -> {
-                context.getBean(Outbox.class).send(url, null, 1);
-                new JdbcTemplate(pool).execute("analyze table account");
-                throw new ArithmeticException();
-            }));
-        } finally {
-            log.setFilter(null);
-        }
-        assertTrue(warnings.toString().contains("a procedure or DDL has committed"), warnings.toString());
+    void aFailedIncrementBesideAMessageCausesAWarning() {
+        assertWarning("a row of account has failed", OwnPool.class, "bank-a",
+                (pool, outbox) -> commit(new JdbcTransactionManager(pool), () -> {
+                    outbox.send(url, key, 1);
+                    new FutureTask<>(() -> new JdbcTemplate(pool).update("update account set balance = balance - missing")).run();
+                }));
+    }
+
+    @Test
+    void aMessageThatDdlHasCommittedCausesAWarning() {
+        assertWarning("a procedure or DDL has committed", OwnMariadbPool.class, "bank-b",
+                (pool, outbox) -> assertThrows(ArithmeticException.class, () -> commit(new JdbcTransactionManager(pool), () -> {
+                    outbox.send(url, null, 1);
+                    new JdbcTemplate(pool).execute("analyze table account");
+                    throw new ArithmeticException();
+                })));
     }
 
     /** The cluster sees of a dead sender only that its connection ends and its further calls are missing. */

@@ -26,18 +26,24 @@ final class CallSites {
     private static final Pattern DISPATCHERS = Pattern.compile("assent\\.(?:jta|spring)\\.|jakarta\\.|com\\.rabbitmq\\."
             + "|io\\.grpc\\.|org\\.(?:apache|glassfish|junit|quartz|springframework)\\.");
     private static final Set<String> WARNED = ConcurrentHashMap.newKeySet();
-    private static final Map<List<String>, First> FIRSTS = new LinkedHashMap<>() {
-        @Override
-        protected boolean removeEldestEntry(Map.Entry<List<String>, First> eldest) {
-            return size() > 2 * CALLS_MAX; // a message has two entries
-        }
-    };
+    private static final Map<List<String>, First> FIRSTS = createBoundedMap();
+    /** By a message's id and a site. */
+    private static final Map<List<String>, Call> DELIVERIES = createBoundedMap();
 
     /** A call has several sites if it has work in several databases. {@code id} is the very object that was passed. */
     private record First(Set<String> sites, String id, int valuesHash) {
     }
 
     private CallSites() {
+    }
+
+    private static <T> Map<List<String>, T> createBoundedMap() {
+        return new LinkedHashMap<>() {
+            @Override
+            protected boolean removeEldestEntry(Map.Entry<List<String>, T> eldest) {
+                return size() > CALLS_MAX;
+            }
+        };
     }
 
     /**
@@ -111,8 +117,8 @@ final class CallSites {
 
     /** A loop over several names passes the same string as the id, unlike a redelivery to another thread. */
     private static synchronized boolean hasOtherName(Call call, String site) {
-        First first = FIRSTS.putIfAbsent(List.of(call.xid(), site), new First(Set.of(call.branch()), call.xid(), 0));
-        return first != null && !first.sites.contains(call.branch()) && first.id != call.xid();
+        Call first = DELIVERIES.putIfAbsent(List.of(call.xid(), site), call);
+        return first != null && !first.branch().equals(call.branch()) && first.xid() != call.xid();
     }
 
     /** Describes a repetition that seems to be other work, and otherwise returns null. */

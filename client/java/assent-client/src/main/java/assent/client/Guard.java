@@ -186,12 +186,12 @@ public final class Guard {
      * @throws IllegalArgumentException with {@code assent.strict=true}, if another kind of id is repeated
      */
     public boolean consume(String consumer, String id, Effect effect) throws SQLException {
-        return checkId(consumeMessage(consumer, name -> id, effect), consumer, id);
+        return reportForeignId(consumeMessage(consumer, name -> id, effect), consumer, id);
     }
 
     /** The same in the caller's open transaction: do the work only if this returns true. */
     public static boolean consume(Connection connection, String consumer, String id) throws SQLException {
-        return checkId(consumeMessage(connection, consumer, name -> id), consumer, id);
+        return reportForeignId(consumeMessage(connection, consumer, name -> id), consumer, id);
     }
 
     private static String findMessageId(UnaryOperator<String> headers) {
@@ -207,7 +207,7 @@ public final class Guard {
     }
 
     /** Distinct events may share an id that their sender has chosen, and Spring gives each delivery a new one. */
-    private static boolean checkId(boolean isFirst, String consumer, String id) {
+    private static boolean reportForeignId(boolean isFirst, String consumer, String id) {
         if (MESSAGE_ID.matcher(id).matches()) {
             return isFirst;
         } else if (isFirst) {
@@ -262,16 +262,25 @@ public final class Guard {
                 (connection, fenced) -> new GuardRows(connection, call, call.scopedKey(), QUERY_WAIT_SECONDS).hasCommitted());
     }
 
-    private int answerQuery(Call call) throws SQLException {
+    /** The query may read the entire table, so it runs once for each database. */
+    private void checkSender(Call call) {
         try {
-            if (hasCommitted(call)) {
-                return 200;
-            }
             if (CHECKED_SOURCES.add(dataSource) && !LocalTransaction.run(dataSource,
                     (connection, fenced) -> new GuardRows(connection, call, null, 0).hasSentMessage())) {
                 CallSites.warnOnce("the guard reports that a message's transaction has not committed, but no message has been "
                         + "sent through this database. The handler of the query's URL must use that of the sender");
             }
+        } catch (SQLException e) { // the response is known already
+            LOG.log(Level.WARNING, "Cannot check whether this database has sent a message", e);
+        }
+    }
+
+    private int answerQuery(Call call) throws SQLException {
+        try {
+            if (hasCommitted(call)) {
+                return 200;
+            }
+            checkSender(call);
             return 409;
         } catch (SQLException e) {
             if (e instanceof SQLTimeoutException || "57014".equals(e.getSQLState())) {

@@ -57,6 +57,7 @@ final class GuardedWork {
     private final class Work implements TransactionSynchronization, WriteRule {
         private final ThreadState thread = threads.get();
         private final MissedIncrements increments = new MissedIncrements();
+        private final BatchWrites batch = new BatchWrites();
         private final Set<Object> unlockedLoads = HAS_ENTITIES ? lostUpdates.beginEffect() : null;
         private final Object connection = thread.guardConnection;
         private final String method;
@@ -65,11 +66,6 @@ final class GuardedWork {
         /** Whether it should change a row, and would be seen to. */
         private final boolean expectsWrite;
         private boolean hasWritten;
-        /** Since the latest message of a batch, and before any of the later ones. Otherwise the batch may only be collected. */
-        private boolean hasEntryWritten;
-        private boolean writesInTurn;
-        private boolean hasEmptyEntry;
-        private boolean usesEntities;
         private boolean isSuspended;
         private boolean hasLastCallback;
         /** Until that last callback. */
@@ -98,15 +94,7 @@ final class GuardedWork {
         @Override
         public void noteWrite() {
             hasWritten = true;
-            hasEntryWritten = true;
-        }
-
-        /** The transaction enters the guard for another message. An entity's change may be written much later. */
-        void noteNextEntry() {
-            writesInTurn |= hasEntryWritten;
-            hasEmptyEntry |= !hasEntryWritten;
-            usesEntities = usesEntities || !hasEntryWritten && hasChangedEntities();
-            hasEntryWritten = false;
+            batch.noteWrite();
         }
 
         @Override
@@ -133,7 +121,7 @@ final class GuardedWork {
                         + "rollbackFor or noRollbackFor to its @Transactional");
             }
             LocalScope.find().checkErrors(doubts, "the guarded work of " + method);
-            LocalScope.find().checkSavepoints(doubts, method);
+            LocalScope.find().savepoints.checkCommit(doubts, method);
             if (HAS_ENTITIES) {
                 lostUpdates.checkUnits();
             }
@@ -179,7 +167,7 @@ final class GuardedWork {
             if (!refusesEmptyEffects()) {
                 checkChanges();
             }
-            if (expectsWrite && writesInTurn && !usesEntities && (hasEmptyEntry || !hasEntryWritten)) {
+            if (expectsWrite && batch.hasIdleMessage()) {
                 doubts.warn(DoubtfulWork.EMPTY_EFFECTS, Refusal.NEVER, "a message in a batch of " + method + " has changed no "
                         + "row, but its guard row commits with the others, so a retry is skipped. If it has failed, let that "
                         + "exception pass, or give each message a transaction of its own");
@@ -252,7 +240,7 @@ final class GuardedWork {
             thread.open = new Work(entry, isWatched && entry.call().op().matches("action|try"));
             TransactionSynchronizationManager.registerSynchronization(thread.open);
         } else if (entry.runs() && hasEnd) {
-            thread.open.noteNextEntry();
+            thread.open.batch.noteNextMessage(GuardedWork::hasChangedEntities);
         }
         return isSeen;
     }

@@ -22,6 +22,7 @@ final class LocalScope implements TransactionSynchronization {
             "[\\s{]*(?:call|alter|analyze|begin|commit|create|drop|lock|optimize|rename|repair|start|truncate)\\b",
             Pattern.CASE_INSENSITIVE);
 
+    final GuardSavepoints savepoints = new GuardSavepoints();
     private MissedIncrements increments = new MissedIncrements();
     private boolean usedOwnDatabase;
     /** That of the first write, and whether it has rolled back since. */
@@ -31,12 +32,6 @@ final class LocalScope implements TransactionSynchronization {
     private boolean hasMarker;
     private boolean hasSavepoint;
     private boolean hasLostWrites;
-    /** Whether a savepoint has been set since the guard's latest statement, and whether one like that has rolled back. */
-    private boolean hasInnerSavepoint;
-    private boolean hasUndoneWork;
-    /** Whether an earlier one has rolled back since that statement, and whether a write has followed such a rollback. */
-    private boolean hasUndoneGuard;
-    private boolean hasUnguardedWrite;
     /** That of the latest statement that has failed. */
     private Connection failed;
     private EscapeLog log;
@@ -60,8 +55,7 @@ final class LocalScope implements TransactionSynchronization {
     Object runOwnStatement(Statement statement, Connection connection, String sql, Execution execution) throws Throwable {
         usedOwnDatabase = true;
         if (OwnSql.find() == OwnSql.GUARD) {
-            hasInnerSavepoint = false;
-            hasUndoneGuard = false;
+            savepoints.noteGuardStatement();
         }
         if (writer == connection && !hasSavepoint && sql != null && MAY_END.matcher(sql).lookingAt()) {
             hasSavepoint = true;
@@ -72,7 +66,7 @@ final class LocalScope implements TransactionSynchronization {
             Object result = execution.run();
             writer = writer == null && Jdbc.seemsToWrite(sql, result) ? connection : writer;
             if (OwnSql.find() == null) {
-                hasUnguardedWrite |= hasUndoneGuard && Jdbc.seemsToWrite(sql, result);
+                savepoints.noteResult(sql, result);
                 increments.noteResult(sql, Boolean.FALSE.equals(result) ? (Object) statement.getUpdateCount() : result);
             }
             return result;
@@ -91,25 +85,8 @@ final class LocalScope implements TransactionSynchronization {
     void noteSavepoint(boolean isRollback) {
         hasSavepoint = true;
         hasMarker &= !isRollback;
-        if (isRollback) {
-            hasUndoneWork |= hasInnerSavepoint;
-            hasUndoneGuard = !hasInnerSavepoint;
-            increments = new MissedIncrements();
-        } else {
-            hasInnerSavepoint = true;
-        }
-    }
-
-    /** Call it before the commit of guard rows. The work within a savepoint may be optional. */
-    void checkSavepoints(DoubtPolicy doubts, String method) {
-        if (hasUndoneWork) {
-            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, "a savepoint has undone part of the guarded work "
-                    + "of " + method + ", but a repetition skips all of it. Let the exception pass, or set the savepoint before "
-                    + "the guard");
-        } else if (hasUnguardedWrite) { // it may only record the failure
-            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, method + " writes after a savepoint has undone "
-                    + "its guard row, so a repetition makes that write again. Enter the guard again after that rollback");
-        }
+        savepoints.noteSavepoint(isRollback);
+        increments = isRollback ? new MissedIncrements() : increments;
     }
 
     /** Call it before the commit of a message, which announces the transaction's work. */

@@ -64,19 +64,24 @@ final class OutboxJson implements Function<Object, String> {
         try {
             own = writeOwn(payload);
         } catch (IllegalArgumentException e) {
-            own = null;
+            return writeInstead(payload, e);
         }
-        String released;
         try {
-            released = Payload.writeJson(payload);
+            return choose(payload, own, Payload.writeJson(payload));
         } catch (IllegalArgumentException e) { // it needs a serializer of the application
-            return own != null ? own : writeOwn(payload);
+            return own;
+        } catch (JsonProcessingException e) {
+            return writeInstead(payload, new IllegalArgumentException("the payload's JSON is malformed", e));
         }
+    }
+
+    private String writeInstead(Object payload, IllegalArgumentException failure) {
         try {
-            return choose(payload, own != null ? own : writeOwn(payload), released);
-        } catch (IllegalArgumentException | JsonProcessingException e) {
+            String released = Payload.writeJson(payload);
             report(payload, "cannot write it, so assent's own JSON is sent");
             return released;
+        } catch (IllegalArgumentException e) {
+            throw failure;
         }
     }
 

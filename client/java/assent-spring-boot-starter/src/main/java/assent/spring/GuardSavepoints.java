@@ -1,0 +1,46 @@
+package assent.spring;
+
+import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy;
+import assent.jta.internal.Jdbc;
+
+/** Finds the savepoints of a local transaction that separate guard rows from their work. */
+final class GuardSavepoints {
+    /** Whether a savepoint has been set since the guard's latest statement, and whether one like that has rolled back. */
+    private boolean hasInnerSavepoint;
+    private boolean hasUndoneWork;
+    /** Whether an earlier one has rolled back since that statement, and whether a write has followed such a rollback. */
+    private boolean hasUndoneGuard;
+    private boolean hasUnguardedWrite;
+
+    void noteGuardStatement() {
+        hasInnerSavepoint = false;
+        hasUndoneGuard = false;
+    }
+
+    /** Of a statement of the application. */
+    void noteResult(String sql, Object result) {
+        hasUnguardedWrite |= hasUndoneGuard && Jdbc.seemsToWrite(sql, result);
+    }
+
+    void noteSavepoint(boolean isRollback) {
+        if (isRollback) {
+            hasUndoneWork |= hasInnerSavepoint;
+            hasUndoneGuard = !hasInnerSavepoint;
+        } else {
+            hasInnerSavepoint = true;
+        }
+    }
+
+    /** Call it before the commit of guard rows. The work within a savepoint may be optional. */
+    void checkCommit(DoubtPolicy doubts, String method) {
+        if (hasUndoneWork) {
+            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, "a savepoint has undone part of the guarded work "
+                    + "of " + method + ", but a repetition skips all of it. Let the exception pass, or set the savepoint before "
+                    + "the guard");
+        } else if (hasUnguardedWrite) { // it may only record the failure
+            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, method + " writes after a savepoint has undone "
+                    + "its guard row, so a repetition makes that write again. Enter the guard again after that rollback");
+        }
+    }
+}
