@@ -301,6 +301,35 @@ def test_a_reload_that_drops_a_change_is_reported(run_consumer, caplog):
     assert run_consumer(test) == 36
 
 
+@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "psycopg", "postgresql")], ids=str)
+def test_a_query_that_drops_a_change_is_reported(run_consumer, caplog):
+    async def test(layer, guard, account):
+        session = layer.handle
+        for autoflush, populates in itertools.product((True, False), repeat=2):
+            with expect_report("logged" if populates and not autoflush else "", "populate_existing has dropped", caplog):
+                async with consume(guard, layer, secrets.token_hex(8)):
+                    await layer.execute(f"update account set balance = balance + 1 where id = '{account}'")
+                    (row := session.get(stacks.Account, account)).balance += 10
+                    query = session.query(stacks.Account).filter_by(id=account)
+                    assert query.execution_options(autoflush=autoflush, populate_existing=populates).one() is row
+
+    assert run_consumer(test) == 34
+
+
+@STACKS
+def test_the_discarded_write_of_a_repetition_is_reported(run_consumer, caplog):
+    async def test(layer, guard, account):
+        for writes, is_declared, report in (True, False, ""), (False, False, ""), (True, False, "logged"), (True, True, ""):
+            with expect_report(report, "has discarded the writes", caplog):
+                with assent.outside() if is_declared else contextlib.nullcontext():
+                    async with consume(guard, layer, account):
+                        await layer.execute("select 1")
+                        if writes:
+                            await layer.add(account, 1)
+
+    assert run_consumer(test) == 1
+
+
 @DJANGO
 def test_the_name_of_the_header_has_any_case(run_consumer):
     async def test(layer, guard, account):

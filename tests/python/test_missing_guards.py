@@ -4,6 +4,7 @@ import copy
 import secrets
 import sqlite3
 
+import fastapi.testclient
 import flask
 import httpx
 import pytest
@@ -15,6 +16,7 @@ from stacks import expect_report
 from test_guard import UNSIGNED, get_status, make_request
 
 import assent
+import assent.fastapi
 import assent.flask
 import assent.httpx
 import assent.requests
@@ -107,6 +109,16 @@ def test_a_consumer_that_returns_an_error_from_its_block(connection, caplog, sta
 
     with expect_report(report, "a redelivery is skipped", caplog):
         assert app.test_client().post("/").status_code == status
+
+
+@pytest.mark.parametrize("result, is_call, report", [
+    (fastapi.HTTPException(409), True, "logged"), (({"error": "no funds"}, 409), True, "logged"),
+    (fastapi.HTTPException(409), False, ""), (fastapi.HTTPException(200), True, ""), ((409, 409), True, "")])
+def test_an_error_that_fastapi_sends_as_a_success(caplog, result, is_call, report):
+    app = fastapi.FastAPI()
+    app.post("/")(lambda: result)
+    with expect_report(report, "as the body of a successful response", caplog):
+        assert fastapi.testclient.TestClient(app).post("/", headers={"Assent-Op": "action"} if is_call else {}).status_code == 200
 
 
 def test_an_id_that_stands_for_a_missing_one(connection, caplog):

@@ -402,6 +402,25 @@ def test_a_reassigned_parameter_and_an_idle_confirm_are_logged(sqlite, caplog):
             run(trial.finish("confirm"))
 
 
+SURGE = contextvars.ContextVar("surge", default=1)
+
+
+@pytest.mark.parametrize("is_set, context, report", [(True, [], "logged"), (True, [SURGE], ""), (False, [], "")])
+def test_a_callback_that_reads_an_unlisted_context_variable_is_logged(sqlite, caplog, is_set, context, report):
+    def change(session):
+        session.execute(sqlalchemy.text(f"update account set balance = balance + {SURGE.get()}"))
+
+    def call():
+        if is_set:
+            SURGE.set(2)
+        run(Trial().run(assent.Steps(engine, context=context).saga_step(compensate=change)(change)))
+
+    sqlite.run("insert into account values ('a', 0)")
+    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
+    with stacks.expect_report(report, "reads the context variable surge", caplog):
+        contextvars.copy_context().run(call)
+
+
 def test_a_saga_that_outlives_the_rollback_of_its_block_is_logged(assent_client, caplog):
     for fails, context, report in (False, contextlib.nullcontext, ""), (True, assent.outside, ""), (
             True, contextlib.nullcontext, "logged"):

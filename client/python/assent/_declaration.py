@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import contextvars
 import dis
 import functools
 import http
@@ -9,7 +10,7 @@ import inspect
 import re
 import types
 import typing
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from typing import Any
 
 from . import _values
@@ -77,6 +78,13 @@ class Function:
         stores = (one for one in dis.get_instructions(code) if one.opname.startswith("STORE_")) if code else ()
         names = (one.argval for one in stores if "FAST" in one.opname or "DEREF" in one.opname)
         return {name[0] if isinstance(name, tuple) else name for name in names} & self.parameters.keys()
+
+    @functools.cached_property
+    def context_variables(self) -> list[contextvars.ContextVar[Any]]:
+        """Those that its own code names and does not set."""
+        code, module = getattr(self._inner, "__code__", None), getattr(self._inner, "__globals__", {})
+        names = code.co_names if code and "set" not in code.co_names else ()
+        return [module[name] for name in names if type(module.get(name)) is contextvars.ContextVar]
 
     def has_result_type(self) -> bool:
         return self.signature.return_annotation is not EMPTY
@@ -158,6 +166,16 @@ class Declaration:
                     f"the step {self.name} assigns to its parameter {name}, but {callback.name} gets the caller's "
                     "value: use another variable, and return what the callback needs as the result"
                 )
+
+    def check_context(self, listed: Container[str]) -> None:
+        """A callback runs without its caller's context, except for the variables that are `listed`."""
+        for callback in self.callbacks.values():
+            for variable in callback.context_variables:
+                if variable.name not in listed and variable in contextvars.copy_context():
+                    warn_once(
+                        f"{callback.name} reads the context variable {variable.name}, but may not get the value that "
+                        f"the step {self.name} has: list the variable in the `context` of Steps"
+                    )
 
     def runs_callback(self, verdict: str) -> bool:
         return verdict == "RUN" or (verdict == "EMPTY" and self.always_compensates)

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
-from ._scope import warn_once
+from ._scope import current, get_handler_scope, warn_once
 
 KEY = "assent.outcome"  # in a WSGI environment
 ONGOING = 425
@@ -21,6 +21,10 @@ MESSAGE = (
 OF_DELIVERY = (
     "a request has left a block of consume() by `return` with the status {}, but the block has committed, so a "
     "redelivery is skipped: raise an exception, or use guard.enter() in an HTTP service"
+)
+RETURNED_ERROR = (
+    "a handler has returned {}, which FastAPI sends as the body of a successful response, so its work counts as done: "
+    "raise an HTTPException, or return a Response with that status"
 )
 
 
@@ -37,12 +41,29 @@ class RequestOutcome:
         self._message = message
         self._compare()
 
+    def has_committed(self) -> bool:
+        return bool(self._message)
+
     def _compare(self) -> None:
         if self._message and self._status >= 400 and self._status != ONGOING:
             warn_once(self._message.format(self._status))
 
 
 current_outcome: contextvars.ContextVar[RequestOutcome | None] = contextvars.ContextVar("assent_outcome", default=None)
+
+
+def check_returned_error(result: object) -> None:
+    """Of a FastAPI handler.  Flask would take a status from an exception or a pair."""
+    if isinstance(result, Exception):
+        status, description = getattr(result, "status_code", 500), f"the exception {type(result).__name__}"
+    elif type(result) is tuple and len(result) == 2 and isinstance(result[0], dict | str):
+        status, description = result[1], "a pair with an error's status"
+    else:
+        return
+    scope, outcome = current.get(), current_outcome.get()
+    takes_part = get_handler_scope() or (scope and scope.is_joined) or (outcome and outcome.has_committed())
+    if takes_part and isinstance(status, int) and 400 <= status < 600:
+        warn_once(RETURNED_ERROR.format(description))
 
 
 @contextlib.contextmanager

@@ -54,6 +54,10 @@ NOT_DISCARDED = (
     "a repeated or empty call has ended its transaction inside the guarded block, so its writes could not be "
     "discarded: commit and write only if the call is the first"
 )
+DISCARDED = (
+    "the guard has discarded the writes of a repeated call or message: write only if it is the first, and do work "
+    "that each delivery needs in a transaction of its own, in assent.outside()"
+)
 NOT_HELD = (
     "a guarded block on a bare connection commits before the response is known: pass guard.enter() a session, or a "
     "function that opens the connection"
@@ -280,6 +284,7 @@ class GuardedBlock:
             elif verdict not in REFUSALS:
                 earlier_writes = await local.count_writes()
                 await local.database.begin_discarding()
+                local.count_driver_writes()
             try:
                 with scope:
                     if overwrites := verdict == "RUN" and await self._watch_overwrites(handler, outer):
@@ -302,6 +307,9 @@ class GuardedBlock:
             self._has_written = earlier_writes is not None and await local.count_writes() > earlier_writes
             local.runs_hooks = verdict == "RUN" or not self._has_written  # they would announce discarded work
             may_have_written = local.may_have_written()
+            is_repeated = verdict == "DUPLICATE" and self.is_delivered and not scope.has_declared_work
+            if is_repeated and (self._has_written or local.has_driver_writes()):
+                warn_once(DISCARDED)
             if verdict == "RUN" and self.is_delivered and (report := await self._find_missed_rows(scope)):
                 report() if handler is None else handler.doubt_success(report)
             await self._finish(verdict)

@@ -295,6 +295,10 @@ class Local:
         else:
             self.markers.observe = functools.partial(observe, self.markers.observe)
 
+    def has_driver_writes(self) -> bool:
+        """Whether the statements since `count_driver_writes()` are known to have changed a row."""
+        return self.driver_writes > 0 or self._first_changes not in (None, self.database.count_changes())
+
     async def has_only_read(self) -> bool:
         """Whether the statements since `count_driver_writes()` are known to have changed nothing."""
         if self._first_changes is not None:

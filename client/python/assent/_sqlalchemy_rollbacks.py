@@ -11,7 +11,7 @@ from typing import Any
 
 from sqlalchemy import Connection, Engine, NestedTransaction, RootTransaction, event
 from sqlalchemy.engine import ExceptionContext
-from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
+from sqlalchemy.orm import Mapper, Session, SessionTransaction, SessionTransactionOrigin
 
 from . import _sqlalchemy_overwrites  # noqa: F401  (for its listeners)
 from ._foreign import has_written, is_insert
@@ -38,7 +38,7 @@ DETACHED = (
     "session, or change it for display in assent.outside()"
 )
 NAMES = "attribute_names"
-DROPPED = "{}() has dropped the change of an object, but its block commits: flush first, or expire() that object"
+DROPPED = "{} has dropped the change of an object, but its block commits: flush first, or expire() that object"
 UNCOMMITTED = (
     "a session that is not part of the block has uncommitted changes at its end: join it, or declare a deliberate "
     "write by beginning it in assent.outside()"
@@ -296,7 +296,7 @@ def wrap_reload(original: Callable[..., None]) -> Callable[..., None]:
         if isinstance(scope, Block) and scope.is_open and not is_own and len(args) < 2 and not options.get(NAMES):
             changed = session.dirty
             if any(one in changed and session.is_modified(one) for one in args or changed):
-                scope.warn_before_commit(DROPPED.format(original.__name__))
+                scope.warn_before_commit(DROPPED.format(f"{original.__name__}()"))
         original(session, *args, **options)
 
     return reload
@@ -304,6 +304,14 @@ def wrap_reload(original: Callable[..., None]) -> Callable[..., None]:
 
 for method_name in "refresh", "expire_all", "expunge_all":
     setattr(Session, method_name, wrap_reload(vars(Session)[method_name]))
+
+
+@event.listens_for(Mapper, "refresh", raw=True)
+def check_reload(state: Any, context: Any, names: object) -> None:
+    """The object still counts as modified, but has the values of its row."""
+    is_dropped = state.modified and not names and getattr(context, "populate_existing", False)
+    if is_dropped and isinstance(scope := current.get(), Block) and scope.is_open:
+        scope.warn_before_commit(DROPPED.format("populate_existing"))
 
 
 @functools.cache

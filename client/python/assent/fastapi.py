@@ -8,11 +8,13 @@ from typing import Annotated, Any
 
 import fastapi
 import fastapi.encoders
+import fastapi.routing
 from starlette.types import Message, Receive, Scope, Send
 
 from . import Refused, Request
 from ._asgi import JoinMiddleware, serve_alone
 from ._call import read_asgi_target
+from ._error_responses import check_returned_error
 from ._handler import FinalResponse, Handler, current_handler, wrap_view
 from ._propagation import REFUSAL_HEADER
 from ._scope import current
@@ -21,6 +23,7 @@ __all__ = ["Incoming", "JoinMiddleware"]
 
 _WRAPPED = "_assent_endpoint"
 _call_application = fastapi.FastAPI.__call__
+_serialize_response = fastapi.routing.serialize_response
 
 
 @functools.wraps(_call_application)
@@ -52,7 +55,15 @@ async def _check_response(app: fastapi.FastAPI, scope: Scope, receive: Receive, 
     await serve(scope, receive, send_checked if is_outermost else send)
 
 
+@functools.wraps(_serialize_response)
+async def _check_result(*args: Any, **options: Any) -> Any:
+    """FastAPI sends whatever a handler returns with the route's status, unless it is a `Response`."""
+    check_returned_error(options.get("response_content"))
+    return await _serialize_response(*args, **options)
+
+
 fastapi.FastAPI.__call__ = _check_response  # type: ignore[method-assign,assignment]
+fastapi.routing.serialize_response = _check_result
 
 
 def _check_committed(request: Request, kind: type[BaseException] | None, *exception: object) -> None:
