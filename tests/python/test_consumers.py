@@ -319,11 +319,12 @@ def test_a_query_that_drops_a_change_is_reported(run_consumer, caplog):
 @STACKS
 def test_the_discarded_write_of_a_repetition_is_reported(run_consumer, caplog):
     async def test(layer, guard, account):
+        miss = "update account set balance = 0 where id = 'missing'" + " returning id" * (layer.driver == "asyncpg")
         for writes, is_declared, report in (True, False, ""), (False, False, ""), (True, False, "logged"), (True, True, ""):
             with expect_report(report, "has discarded the writes", caplog):
                 with assent.outside() if is_declared else contextlib.nullcontext():
                     async with consume(guard, layer, account):
-                        await layer.execute("select 1")
+                        await layer.execute(miss)
                         if writes:
                             await layer.add(account, 1)
 

@@ -1,7 +1,9 @@
 """A call whose work and guard rows do not belong together is reported."""
 import contextlib
 import copy
+import os
 import secrets
+import socket
 import sqlite3
 
 import fastapi.testclient
@@ -149,6 +151,29 @@ def test_a_consumer_whose_name_changes(connection, caplog):
     for header, name, report in (first, "shard-1", ""), (first, "shard-2", ""), (first.encode(), "shard-3", "logged"):
         with expect_report(report, "under another name", caplog), UNSIGNED.consume(connection, {"id": header}, consumer=name):
             pass
+
+
+@pytest.mark.parametrize("name, host, report", [
+    ("fuel-4711", "fuel", "logged"), ("fuel-47110", "fuel", ""), ("fuel@web-1", "web-1.example.com", "logged")])
+def test_a_consumer_that_is_named_after_its_process(connection, caplog, monkeypatch, name, host, report):
+    monkeypatch.setattr(os, "getpid", lambda: 4711)
+    monkeypatch.setattr(socket, "gethostname", lambda: host)
+    with expect_report(report, "id or host of its process", caplog), UNSIGNED.consume(connection, {"id": "a"}, consumer=name):
+        pass
+
+
+def test_a_confirm_without_a_try(connection, caplog):
+    with expect_report("logged", "no try has committed", caplog), pytest.raises(assent.Refused, match="NO_TRY"):
+        with UNSIGNED.enter(connection, make_request("confirm", "order")):
+            pass
+
+
+def test_a_message_that_is_sent_before_its_rollback(assent_client, connection, caplog):
+    with servers.serve(lambda request: (200, b"")) as url, expect_report("logged", "is sent although", caplog):
+        with pytest.raises(KeyError):
+            with assent_client.message_on_commit(connection, [assent.Step(url)], query_url=url, timeout_ms=1) as xid:
+                assert assent_client.state(xid, wait=90).status == "COMMITTED"
+                raise KeyError
 
 
 def test_a_copy_of_an_intercepted_session(caplog):

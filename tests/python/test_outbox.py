@@ -187,11 +187,13 @@ def test_a_message_after_a_procedure_that_rolls_back_is_reported(run, mariadb, c
                     await sender.layer.execute(f"insert into account values ('{secrets.token_hex(8)}', 0)")
                     await sender.layer.execute("call decline()")
                     await sender.send("paid")
-        with stacks.expect_report("logged", "has committed a message early", caplog):
-            async with sender.begin():
-                await sender.send("early", key=None)
-                await sender.layer.execute("analyze table account")
-        assert await sender.list_outcomes() == ["COMMITTED"] * 3
+        for sql, report in [("analyze table account", "logged"), ("/**/ /*!40000 alter table account enable keys */", "logged"),
+                            ("drop temporary table if exists missing", ""), ("/* alter */ do 1", "")]:
+            with stacks.expect_report(report, "has committed a message early", caplog):
+                async with sender.begin():
+                    await sender.send("early", key=None)
+                    await sender.layer.execute(sql)
+        assert await sender.list_outcomes() == ["COMMITTED"] * 6
 
     run(test)
 

@@ -405,15 +405,21 @@ def test_a_reassigned_parameter_and_an_idle_confirm_are_logged(sqlite, caplog):
 SURGE = contextvars.ContextVar("surge", default=1)
 
 
+@pytest.mark.parametrize("is_global", [True, False])
 @pytest.mark.parametrize("is_set, context, report", [(True, [], "logged"), (True, [SURGE], ""), (False, [], "")])
-def test_a_callback_that_reads_an_unlisted_context_variable_is_logged(sqlite, caplog, is_set, context, report):
+def test_a_callback_that_reads_an_unlisted_context_variable_is_logged(sqlite, caplog, is_global, is_set, context, report):
+    surge = SURGE
+
     def change(session):
         session.execute(sqlalchemy.text(f"update account set balance = balance + {SURGE.get()}"))
+
+    def undo(session):
+        session.execute(sqlalchemy.text(f"update account set balance = balance - {surge.get()}"))
 
     def call():
         if is_set:
             SURGE.set(2)
-        run(Trial().run(assent.Steps(engine, context=context).saga_step(compensate=change)(change)))
+        run(Trial().run(assent.Steps(engine, context=context).saga_step(compensate=change if is_global else undo)(change)))
 
     sqlite.run("insert into account values ('a', 0)")
     engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)

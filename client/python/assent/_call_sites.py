@@ -4,10 +4,13 @@ import collections
 import contextlib
 import contextvars
 import decimal
+import functools
 import inspect
 import itertools
+import os
 import re
 import reprlib
+import socket
 import sys
 import sysconfig
 import threading
@@ -39,6 +42,10 @@ SAME_DELIVERY = (
 OTHER_NAME = (
     "the consumer at {} handles a redelivered message again, under another name: give it the same name in all its "
     "threads, processes and queues"
+)
+NAME_OF_PROCESS = (
+    "the consumer's name {!r} contains the id or host of its process, so another process handles a redelivered message "
+    "again: give it the same name in all its processes"
 )
 OTHER_REQUEST = (
     "the guard skips a repeated {}, but its path or body differs from that of the first: give each piece of work "
@@ -127,6 +134,15 @@ def describe_site(frames: Sequence[FrameType]) -> str:
     parts = [f"{one.co_name}:{one.co_firstlineno}" for one in (*others, *(frame.f_code for frame in frames[1:2]))]
     parts += [type(variables["self"]).__name__] if "self" in variables else []
     return f"{code.co_filename}:{frames[0].f_lineno}" + (f" (with {', '.join(parts)})" if parts else "")
+
+
+@functools.lru_cache(maxsize=CALLS_MAX)
+def check_name(consumer: str) -> None:
+    """A small number may be a version, and a host without a digit may be named after its service."""
+    host = socket.gethostname().partition(".")[0]
+    has_pid = os.getpid() >= 100 and str(os.getpid()) in re.findall(r"\d+", consumer)
+    if has_pid or (host in consumer and re.search(r"\d", host)):
+        warn_once(NAME_OF_PROCESS.format(consumer))
 
 
 def compare_name(call: Call, site: str, header: object) -> None:

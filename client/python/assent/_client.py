@@ -24,6 +24,10 @@ from ._state import State, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transaction import AsyncTransaction, Mode, Transaction, begin_new, check_urls, report, run_global
 from ._transport import Token, Trace, Transport, quote
 
+SENT_WITHOUT_COMMIT = (
+    "the message %r is sent although its local transaction has rolled back: undo its effect, and let the handler of "
+    "`query_url` enter a guard on the same database"
+)
 NO_COMPENSATION = (
     "a step of a saga has no compensation, so its work stays if another step fails, although the saga is then "
     'ROLLED_BACK: if there is nothing to undo, pass compensate_url=""'
@@ -218,7 +222,8 @@ class AsyncClient(BaseClient):
                 if isinstance(failure, Error) and failure.code == "CORRUPT":
                     raise OutcomeUnknown(failure.message, xid) from error
             if outcome == "ABORTED":
-                await report(transport, "transaction/rollback", xid=xid, reason=type(error).__name__)
+                reason = type(error).__name__
+                await report(transport, "transaction/rollback", if_decided=SENT_WITHOUT_COMMIT, xid=xid, reason=reason)
             elif isinstance(error, Exception) and (is_committing or outcome == "COMMITTED"):
                 raise OutcomeUnknown(f"{error}; the query to the sender decides", xid) from error
             raise

@@ -84,7 +84,11 @@ class Function:
         """Those that its own code names and does not set."""
         code, module = getattr(self._inner, "__code__", None), getattr(self._inner, "__globals__", {})
         names = code.co_names if code and "set" not in code.co_names else ()
-        return [module[name] for name in names if type(module.get(name)) is contextvars.ContextVar]
+        values = [module.get(name) for name in names]
+        for cell in getattr(self._inner, "__closure__", None) or () if names else ():
+            with contextlib.suppress(ValueError):  # it has no value yet
+                values.append(cell.cell_contents)
+        return [value for value in values if type(value) is contextvars.ContextVar]
 
     def has_result_type(self) -> bool:
         return self.signature.return_annotation is not EMPTY
@@ -174,7 +178,7 @@ class Declaration:
                 if variable.name not in listed and variable in contextvars.copy_context():
                     warn_once(
                         f"{callback.name} reads the context variable {variable.name}, but may not get the value that "
-                        f"the step {self.name} has: list the variable in the `context` of Steps"
+                        f"the step {self.name} has: list the variable in Steps(context=) or ASSENT_STEP_CONTEXT"
                     )
 
     def runs_callback(self, verdict: str) -> bool:

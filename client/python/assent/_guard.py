@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterat
 
 from ._blocking import is_blocking, make_blocking, make_blocking_context, shield
 from ._call import ID_BYTES_MAX, Call, Request, make_scoped_key, parse_call, read_headers, verify_signature
-from ._call_sites import compare_request, early_loads, is_unfinished, note_entry
+from ._call_sites import check_name, compare_request, early_loads, is_unfinished, note_entry
 from ._database import ENDED, GUARD_TABLE, check_table_name
 from ._driver_writes import check_consumer, watch_consumer
 from ._error_responses import OF_DELIVERY, find_outcome
@@ -112,6 +112,10 @@ PARTIAL = (
 NO_ACTION = (
     "the guard skips the compensation of the branch {!r}, although its action has succeeded, so the rollback may leave "
     "that work: enter the guard in the action too, on the same database"
+)
+NO_TRY = (
+    "the guard refuses a confirm, because no try has committed here, so its transaction cannot finish: roll back if a "
+    "try fails, and enter the guard in the try too, on the same database"
 )
 NO_SENDER = (
     "the guard reports that a message's transaction has not committed, but no message has been sent through this "
@@ -308,7 +312,7 @@ class GuardedBlock:
             local.runs_hooks = verdict == "RUN" or not self._has_written  # they would announce discarded work
             may_have_written = local.may_have_written()
             is_repeated = verdict == "DUPLICATE" and self.is_delivered and not scope.has_declared_work
-            if is_repeated and (self._has_written or local.has_driver_writes()):
+            if is_repeated and (has_work(scope) or local.has_driver_writes()):
                 warn_once(DISCARDED)
             if verdict == "RUN" and self.is_delivered and (report := await self._find_missed_rows(scope)):
                 report() if handler is None else handler.doubt_success(report)
@@ -646,6 +650,8 @@ class AsyncGuard(BaseGuard):
                 compare_request(call, verdict, request.target)
                 if verdict == "EMPTY" and read_headers(request).get("action") == "SUCCESS":
                     warn_once(NO_ACTION.format(call.branch))
+                elif verdict == "NO_TRY":
+                    warn_once(NO_TRY)
                 elif verdict == "ABORTED":
                     await check_sender(local, self._table)
                 if handler is None and (outer is None or not outer.is_deliberate):
@@ -683,6 +689,7 @@ class AsyncGuard(BaseGuard):
         call = parse_delivery(header := find_message_id(headers), consumer)
         block = GuardedBlock(local := await open_local(connection), self._table, call)
         block.is_delivered = True
+        check_name(consumer)
         check_consumer(local)
         is_unfinished.set(True)
         outcome = find_outcome()

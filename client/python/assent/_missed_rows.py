@@ -1,12 +1,18 @@
 """Finds the updates of a transaction that have failed or matched no row, although its other work commits."""
 
 import dataclasses
+import re
 
 from ._scope import warn_once
 from ._unseen_writes import INCREMENT, WRITE
 
 CONNECTIONS_MAX = 1000
-COMMITTING = "alter ", "analyze table", "create ", "drop ", "lock table", "optimize ", "rename ", "truncate "  # MySQL
+# MySQL runs the text of a comment that begins with "!".
+LEADING = re.compile(r"(?:\s|(?:--|#)[^\n]*|/\*M?!\d*|/\*.*?\*/)*", re.DOTALL)
+COMMITTING = re.compile(  # on MySQL
+    r"(?:alter|(?:analyze|check|lock|repair)\s+tables?|begin(?!\s+not)|commit|(?:create|drop)(?!\s+temporary)|flush|grant"
+    r"|optimize|rename|revoke|start\s+transaction|truncate)\b"
+)
 EARLY_COMMIT = (
     "a statement such as CREATE or ANALYZE TABLE has committed a message early, so it is sent even if the rest of its "
     "transaction fails: run that statement before the transaction"
@@ -68,10 +74,11 @@ def forget_transaction(driver: object) -> None:
 def note_outside_result(driver: object, sql: object, has_written: bool | None) -> None:
     if not isinstance(sql, str):
         return
-    verb, known = sql.lstrip()[:16].lower(), transactions.get(id(driver))
-    if known and known.has_message and verb.startswith(COMMITTING) and "temporary" not in verb:
+    verb, known = LEADING.sub("", sql[:1000], 1)[:32].lower(), transactions.get(id(driver))
+    is_committing = COMMITTING.match(verb)
+    if known and known.has_message and is_committing:
         warn_once(EARLY_COMMIT)
-    elif verb.startswith(("call ", *COMMITTING)):
+    elif is_committing or verb.startswith("call "):
         get_outside_transaction(driver).may_have_ended = True
     elif known and verb.startswith("rollback to"):  # the application has noticed it
         known.missed = MissedRows()

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from ._blocking import is_blocking, make_blocking, run
 from ._call import Call
-from ._database import Database, PostgreSql, list_classes
+from ._database import Database, MySql, PostgreSql, list_classes
 from ._errors import Error, OutcomeUnknown
 from ._local import enlisted
 from ._missed_rows import MissedRows, get_outside_transaction
@@ -327,7 +327,7 @@ class AsyncOutbox(BaseOutbox):
                 sender.watch_updates(self._report_skipped_update)
             await sender.flush()
         await check_transaction(sender)
-        get_outside_transaction(sender.database.connection).has_message = not sender.database.HAS_SETTINGS
+        get_outside_transaction(sender.database.connection).has_message = isinstance(sender.database, MySql)
         pending = sender.get_pending()
         if local := enlisted.get(id(sender.database.connection)):
             local.before_commit[pending] = pending.before_commit

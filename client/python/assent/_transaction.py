@@ -127,14 +127,17 @@ async def begin_new(transport: Transport, path: str, **fields: Any) -> dict[str,
     raise AlreadyCommitted(message, state.xid) if state.status in COMMITTED else Error("EXISTS", message)
 
 
-async def report(transport: Transport, path: str, wait: float = 0, **fields: Any) -> State | None:
-    """Tell the cluster what it would also find out by a timeout."""
+async def report(transport: Transport, path: str, wait: float = 0, if_decided: str = "", **fields: Any) -> State | None:
+    """Tell the cluster what it would also find out by a timeout.  Log `if_decided` if it has decided otherwise."""
     named = _json.name_fields(wait_ms=limit_wait_ms(wait), **fields)
     try:
         with shield():
             return parse_state(await transport.request("POST", path, named, timeout=REPORT_SECONDS))
     except (Error, OutcomeUnknown) as error:
-        log.warning("%s for %r failed, and is left to the cluster: %s", path, fields["xid"], error)
+        if if_decided and getattr(error, "code", "") == "TXN_DECIDED":
+            log.error(if_decided, fields["xid"])
+        else:
+            log.warning("%s for %r failed, and is left to the cluster: %s", path, fields["xid"], error)
     return None
 
 

@@ -259,12 +259,13 @@ class OutboxTest {
                 }));
     }
 
-    @Test
-    void aMessageThatDdlHasCommittedCausesAWarning() {
+    @ParameterizedTest
+    @ValueSource(strings = {"analyze table account", "/*!40000 alter table account enable keys */", "check table account"})
+    void aMessageThatDdlHasCommittedCausesAWarning(String sql) {
         assertWarning("a procedure or DDL has committed", OwnMariadbPool.class, "bank-b",
                 (pool, outbox) -> assertThrows(ArithmeticException.class, () -> commit(new JdbcTransactionManager(pool), () -> {
                     outbox.send(url, null, 1);
-                    new JdbcTemplate(pool).execute("analyze table account");
+                    new JdbcTemplate(pool).execute(sql);
                     throw new ArithmeticException();
                 })));
     }

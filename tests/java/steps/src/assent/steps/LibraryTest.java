@@ -95,6 +95,7 @@ import org.springframework.scheduling.config.ScheduledTaskRegistrar;
 import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
+import org.springframework.util.LinkedCaseInsensitiveMap;
 import org.springframework.util.ReflectionUtils;
 import org.springframework.web.client.RestTemplate;
 import org.springframework.web.context.request.RequestContextHolder;
@@ -204,6 +205,14 @@ class LibraryTest {
         }
 
         public void unsort(int script, SortedSet<String> names) {
+        }
+
+        @SagaStep(compensate = "forgetRow")
+        public void passRow(int script, Map<String, String> row) {
+            Shop.runScript(script);
+        }
+
+        public void forgetRow(int script, Map<String, String> row) {
         }
 
         @SagaStep(compensate = "unsplit")
@@ -741,6 +750,14 @@ class LibraryTest {
         String url = s.url.replace("127.0.0.1", "localhost") + "/missing";
         assertEquals(1, StepsTest.collectWarnings("assent.spring", "A request to {0} takes no part",
                 () -> s.run(true, () -> s.context.getBean(RestTemplate.class).getForEntity(url, String.class))).size());
+    }
+
+    @Test
+    void aRowWhoseKeysHaveNoCaseIsReported() {
+        for (Map<String, String> row : List.of(Map.<String, String>of(), new LinkedCaseInsensitiveMap<String>())) {
+            assertEquals(row instanceof LinkedCaseInsensitiveMap, StepsTest.collectWarnings("assent.spring", "This may be", () ->
+                    s.run(true, () -> steps.passRow(store(write), row))).toString().contains("ignores the case"));
+        }
     }
 
     @Test

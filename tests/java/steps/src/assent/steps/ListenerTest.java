@@ -165,6 +165,42 @@ class ListenerTest {
     }
 
     @Test
+    void aNameWithTheIdOfItsProcessIsReported() throws Exception {
+        Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL));
+        guard.createTable();
+        for (String suffix : List.of("0", "")) {
+            long pid = ProcessHandle.current().pid();
+            assertEquals(suffix.isEmpty() && pid >= 100, collectWarnings("assent.client", "This may be",
+                    () -> guard.consumeMessage("worker-" + pid + suffix, any -> UUID.randomUUID().toString(),
+                            (connection, call) -> { })).toString().contains("host of its process"));
+        }
+    }
+
+    @Test
+    void aConfirmWithoutATryIsReported() throws Exception {
+        Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL));
+        guard.createTable();
+        Map<String, String> headers = Map.of("Assent-Xid", "" + UUID.randomUUID(), "Assent-Branch", "01", "Assent-Op", "confirm");
+        assertTrue(collectWarnings("assent.client", "This may be", () -> assertEquals(409,
+                guard.handle("POST", "/", headers::get, new byte[0], (connection, call) -> { }))).toString().contains("no try"));
+    }
+
+    @Test
+    void aMessageThatIsSentBeforeItsRollbackIsReported() throws Exception {
+        Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL));
+        guard.createTable();
+        String xid = UUID.randomUUID().toString();
+        String url = "http://127.0.0.1:1/";
+        AssentClient client = Service.CLIENT;
+        assertEquals(List.of(xid), collectWarnings("assent.client", "The message", () -> assertThrows(ArithmeticException.class,
+                () -> client.message(xid).option("delayMs", 3_600_000).step(Step.of("credit", url, 1))
+                        .submitWith(guard, url, (connection, call) -> {
+                            client.post("/transaction/message", Map.of("xid", xid)); // as after a query's wrong 200
+                            throw new ArithmeticException();
+                        }))));
+    }
+
+    @Test
     void aTransactionThatIsOpenAtTheEndIsReported() throws Exception {
         for (int leaks = 0; leaks < 2; leaks++) {
             ConfigurableApplicationContext context = start("assent.datasource-resource=bank-a");

@@ -72,6 +72,14 @@ final class CallSites {
             warnOnce("the consumer at " + site + " handles a redelivered message again, under another name. Give it the same "
                     + "name in all its threads, processes and queues");
         }
+        if (isDelivery && ProcessNames.isIn(call.branch())) {
+            warnOnce("the name of the consumer at " + site + " contains the id or host of its process, so another process "
+                    + "handles a redelivered message again. Give it the same name in all its processes");
+        }
+        if (verdict == Verdict.NO_TRY) {
+            warnOnce("the guard refuses the confirm at " + site + ", because no try has committed here, so its transaction "
+                    + "cannot finish. Roll back if a try fails, and enter the guard in the try too, on the same database");
+        }
         if (verdict == Verdict.EMPTY && call.followsSuccess()) {
             warnOnce("the guard skips the compensation at " + site + ", although its action has succeeded, so the rollback may "
                     + "leave that work. Enter the guard in the action too, on the same database");

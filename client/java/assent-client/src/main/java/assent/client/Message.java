@@ -72,7 +72,12 @@ public final class Message {
         try {
             client.post(path, Map.of("xid", xid));
         } catch (AssentException e) {
-            LOG.log(Level.WARNING, "The status query will decide the message {0}: {1}", xid, e.getMessage());
+            if (path.endsWith("rollback") && "TXN_DECIDED".equals(e.code())) {
+                LOG.log(Level.ERROR, "The message {0} is sent although its local transaction has rolled back. Undo its "
+                        + "effect, and let the URL of its query lead to Guard.handle on the same database", xid);
+            } else {
+                LOG.log(Level.WARNING, "The status query will decide the message {0}: {1}", xid, e.getMessage());
+            }
         }
     }
 }

@@ -10,6 +10,7 @@ import assent.jta.internal.ServerWrites.Execution;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -18,9 +19,9 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 final class LocalScope implements TransactionSynchronization {
     private static final int MYSQL_DEADLOCK = 1213;
     private static final String POSTGRESQL_ABORTED = "25P02";
-    private static final Pattern MAY_END = Pattern.compile(
-            "[\\s{]*(?:call|alter|analyze|begin|commit|create|drop|lock|optimize|rename|repair|start|truncate)\\b",
-            Pattern.CASE_INSENSITIVE);
+    /** The server is asked about every other statement. MySQL runs the text of a comment that begins with "!". */
+    private static final Pattern CANNOT_END = Pattern.compile("(?is)(?:[\\s(]++|--[^\\n]*+|/\\*(?!M?!).*?\\*/)*+"
+            + "(?:select|insert|update|delete|merge|replace|with|show|(savepoint|release|rollback\\s+to))\\b");
 
     final GuardSavepoints savepoints = new GuardSavepoints();
     private MissedIncrements increments = new MissedIncrements();
@@ -57,10 +58,8 @@ final class LocalScope implements TransactionSynchronization {
         if (OwnSql.find() == OwnSql.GUARD) {
             savepoints.noteGuardStatement();
         }
-        if (writer == connection && !hasSavepoint && sql != null && MAY_END.matcher(sql).lookingAt()) {
-            hasSavepoint = true;
-            hasMarker = !connection.getMetaData().getDatabaseProductName().equals("PostgreSQL")
-                    && runSql(connection, "savepoint assent_call") == null;
+        if (!hasSavepoint && sql != null) {
+            markIfNeeded(connection, sql);
         }
         try {
             Object result = execution.run();
@@ -75,6 +74,17 @@ final class LocalScope implements TransactionSynchronization {
             increments.noteResult(OwnSql.find() == null ? sql : null, null);
             hasLostWrites |= writer != null && e.getErrorCode() == MYSQL_DEADLOCK;
             throw e;
+        }
+    }
+
+    private void markIfNeeded(Connection connection, String sql) throws SQLException {
+        Matcher harmless = CANNOT_END.matcher(sql);
+        if (harmless.lookingAt()) {
+            hasSavepoint = harmless.group(1) != null;
+        } else if (writer == connection) {
+            hasSavepoint = true;
+            hasMarker = connection.getMetaData().getDatabaseProductName().matches("MariaDB|MySQL")
+                    && runSql(connection, "savepoint assent_call") == null;
         }
     }
 

@@ -17,6 +17,7 @@ import java.util.SortedMap;
 import java.util.SortedSet;
 import java.util.function.Consumer;
 import org.springframework.beans.BeanUtils;
+import org.springframework.util.LinkedCaseInsensitiveMap;
 import org.springframework.util.ReflectionUtils;
 
 /**
@@ -45,6 +46,10 @@ public final class Comparison {
         if (findComparator(value) != null && findComparator(copy) == null) {
             visitor.accept(new Loss("its comparator as JSON, so its callbacks get other lookups and another order. Pass a list "
                     + "or a plain map"));
+        }
+        if (value instanceof LinkedCaseInsensitiveMap && !(copy instanceof LinkedCaseInsensitiveMap)) {
+            visitor.accept(new Loss("that its map ignores the case of keys, as a row of JdbcTemplate does, so a lookup in a "
+                    + "callback may miss. Pass a record or a plain map"));
         }
         if (value instanceof Properties all && all.stringPropertyNames().stream().anyMatch(name -> !all.containsKey(name))) {
             visitor.accept(new Loss("the defaults of its Properties. Pass a map with all values"));

@@ -1,0 +1,30 @@
+package assent.client;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.regex.Pattern;
+
+/** The id and the host of this process. A small number may be a version, and a host without a digit that of a service. */
+final class ProcessNames {
+    private static final long PID = ProcessHandle.current().pid();
+    private static final Pattern NUMBER = Pattern.compile("(?<!\\d)" + PID + "(?!\\d)");
+    private static final String HOST = readHost().strip().replaceFirst("\\..*", "");
+    private static final boolean HAS_NUMBERED_HOST = HOST.chars().anyMatch(Character::isDigit);
+
+    private ProcessNames() {
+    }
+
+    static boolean isIn(String name) {
+        return PID >= 100 && NUMBER.matcher(name).find() || HAS_NUMBERED_HOST && name.contains(HOST);
+    }
+
+    /** {@code InetAddress.getLocalHost()} may wait for DNS. */
+    private static String readHost() {
+        try {
+            return Files.readString(Path.of("/proc/sys/kernel/hostname"));
+        } catch (IOException e) {
+            return System.getenv().getOrDefault("HOSTNAME", "");
+        }
+    }
+}
