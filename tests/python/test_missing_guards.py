@@ -1,6 +1,7 @@
 """A call whose work and guard rows do not belong together is reported."""
 import contextlib
 import copy
+import itertools
 import os
 import secrets
 import socket
@@ -154,12 +155,24 @@ def test_a_consumer_whose_name_changes(connection, caplog):
 
 
 @pytest.mark.parametrize("name, host, report", [
-    ("fuel-4711", "fuel", "logged"), ("fuel-47110", "fuel", ""), ("fuel@web-1", "web-1.example.com", "logged")])
+    ("fuel-4711", "fuel", "logged"), ("fuel-47110", "fuel", ""), ("fuel@web-1", "web-1.example.com", "logged"),
+    ("fuel-3fa85f64", "fuel", "logged"), ("12345678-1234-4234-8234-123456789012", "fuel", "logged"), ("v20260101", "fuel", "")])
 def test_a_consumer_that_is_named_after_its_process(connection, caplog, monkeypatch, name, host, report):
     monkeypatch.setattr(os, "getpid", lambda: 4711)
     monkeypatch.setattr(socket, "gethostname", lambda: host)
     with expect_report(report, "id or host of its process", caplog), UNSIGNED.consume(connection, {"id": "a"}, consumer=name):
         pass
+
+
+@pytest.mark.parametrize("limit, report", [(1, "logged"), (3, "")])
+def test_a_generator_that_is_closed_within_its_block(connection, caplog, limit, report):
+    def receive():
+        for message in "ab":
+            with UNSIGNED.consume(connection, {"id": message}, consumer="refunds"):
+                yield message
+
+    with expect_report(report, "a generator is closed", caplog):
+        list(itertools.islice(receive(), limit))
 
 
 def test_a_confirm_without_a_try(connection, caplog):

@@ -413,8 +413,11 @@ def test_a_callback_that_reads_an_unlisted_context_variable_is_logged(sqlite, ca
     def change(session):
         session.execute(sqlalchemy.text(f"update account set balance = balance + {SURGE.get()}"))
 
+    def find_fare():
+        return surge.get()
+
     def undo(session):
-        session.execute(sqlalchemy.text(f"update account set balance = balance - {surge.get()}"))
+        session.execute(sqlalchemy.text(f"update account set balance = balance - {find_fare()}"))
 
     def call():
         if is_set:

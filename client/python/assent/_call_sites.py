@@ -31,6 +31,7 @@ VARIABLES_MAX = 16
 STANDARD_LIBRARY = sysconfig.get_path("stdlib")
 # The variables of a loop that repeats the same work, or that stands for a broker in a test.
 COUNTER = re.compile(r"^[_ij]$|attempt|retr|tries|(?<!ac)count|handled|processed|tag$|offset")
+RANDOM = re.compile(r"(?<![a-z\d])(?=[a-f]*\d)(?=\d*[a-f])[a-f\d]{8,}(?![a-z\d])|[a-f\d]{8}(?:-[a-f\d]{4}){3}")
 GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 OTHER_SITE = "the guard skips the block at {}, because {} has handled the same {}"
 SAME_NAME = "message under the same name: if they do different work, give each a name of its own"
@@ -44,8 +45,8 @@ OTHER_NAME = (
     "threads, processes and queues"
 )
 NAME_OF_PROCESS = (
-    "the consumer's name {!r} contains the id or host of its process, so another process handles a redelivered message "
-    "again: give it the same name in all its processes"
+    "a consumer's name contains a random id, or the id or host of its process, so another process handles a "
+    "redelivered message again: give it the same name in all its processes"
 )
 OTHER_REQUEST = (
     "the guard skips a repeated {}, but its path or body differs from that of the first: give each piece of work "
@@ -141,8 +142,8 @@ def check_name(consumer: str) -> None:
     """A small number may be a version, and a host without a digit may be named after its service."""
     host = socket.gethostname().partition(".")[0]
     has_pid = os.getpid() >= 100 and str(os.getpid()) in re.findall(r"\d+", consumer)
-    if has_pid or (host in consumer and re.search(r"\d", host)):
-        warn_once(NAME_OF_PROCESS.format(consumer))
+    if has_pid or (host in consumer and re.search(r"\d", host)) or RANDOM.search(consumer):
+        warn_once(NAME_OF_PROCESS)
 
 
 def compare_name(call: Call, site: str, header: object) -> None:

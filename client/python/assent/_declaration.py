@@ -23,6 +23,15 @@ RESULT, COMMITTED = "result", "committed"  # the parameters of a callback that a
 EMPTY = inspect.Parameter.empty
 
 
+def list_references(function: types.FunctionType) -> list[Any]:
+    """The values of its global and enclosing variables."""
+    values = [function.__globals__.get(name) for name in function.__code__.co_names]
+    for cell in function.__closure__ or ():
+        with contextlib.suppress(ValueError):  # it has no value yet
+            values.append(cell.cell_contents)
+    return values
+
+
 class Function:
     """A step's own function, or one of its callbacks."""
 
@@ -81,14 +90,15 @@ class Function:
 
     @functools.cached_property
     def context_variables(self) -> list[contextvars.ContextVar[Any]]:
-        """Those that its own code names and does not set."""
-        code, module = getattr(self._inner, "__code__", None), getattr(self._inner, "__globals__", {})
-        names = code.co_names if code and "set" not in code.co_names else ()
-        values = [module.get(name) for name in names]
-        for cell in getattr(self._inner, "__closure__", None) or () if names else ():
-            with contextlib.suppress(ValueError):  # it has no value yet
-                values.append(cell.cell_contents)
-        return [value for value in values if type(value) is contextvars.ContextVar]
+        """Those that it reads, itself or through the functions of its module."""
+        found, functions = [], [self._inner] if isinstance(self._inner, types.FunctionType) else []
+        for function in functions:  # which grows
+            for value in list_references(function):
+                if type(value) is contextvars.ContextVar and "set" not in function.__code__.co_names:
+                    found.append(value)
+                elif issubclass(type(value), types.FunctionType) and value.__globals__ is function.__globals__:
+                    functions += [] if value in functions else [value]
+        return found
 
     def has_result_type(self) -> bool:
         return self.signature.return_annotation is not EMPTY

@@ -44,6 +44,10 @@ THREAD_REMEDY = f"start the thread with asyncio.to_thread() or contextvars.copy_
 # The application does not expect a rollback to undo what these modules write, and may not know that they do.
 INCIDENTAL_MODULES = {"logging", "django.core.cache.backends.db", "django.contrib.sessions.backends.db"}
 CALL_STACKS_MAX = 1000
+CLOSED_GENERATOR = (
+    "a generator is closed within a block, as after a `break` in the loop over it, so the work of that last item is "
+    "rolled back without an exception: enter the block in the loop"
+)
 
 log = logging.getLogger("assent")
 call_stacks: set[int] = set()
@@ -226,6 +230,8 @@ class Block(Scope):
 
     def __exit__(self, *exception: object) -> None:
         self.has_failed |= any(part is not None for part in exception)
+        if GeneratorExit in exception:
+            warn_once(CLOSED_GENERATOR)
         current.set(self._outer)  # not reset(): FastAPI leaves a synchronous dependency in another context
         self._run_callbacks()
         for check in list(self.final_checks.values()):

@@ -116,6 +116,13 @@ class ConsumerTest {
             afterwards.run();
         }
 
+        @Transactional
+        public void consumeAndFail(String sql) throws Exception {
+            Guard.consume(DataSourceUtils.getConnection(jdbc.getDataSource()), "credits", createId());
+            jdbc.execute(sql);
+            throw new ArithmeticException();
+        }
+
         public void rollBack() throws SQLException {
             DataSourceUtils.getConnection(jdbc.getDataSource()).rollback();
         }
@@ -367,6 +374,10 @@ class ConsumerTest {
                             NOTHING);
                 })).toString().contains("a procedure or DDL has committed or rolled back"));
             }
+            assertEquals(database.equals(MARIADB), collectWarnings("assent.spring", "This may be", () -> deliver(() -> {
+                consumer.consume(createId(), credit, NOTHING);
+                assertThrows(ArithmeticException.class, () -> consumer.consumeAndFail("drop table if exists missing"));
+            })).toString().contains("consumeAndFail has gone on after a procedure or DDL"));
             String failure = database.equals(POSTGRESQL) ? "select missing"
                     : "signal sqlstate '40001' set mysql_errno = 1213"; // as after a deadlock
             expectReport("has caught an SQL error", () -> {

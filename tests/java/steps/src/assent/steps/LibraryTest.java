@@ -48,6 +48,7 @@ import java.sql.SQLException;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Arrays;
+import java.util.Collections;
 import java.util.Comparator;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -245,6 +246,7 @@ class LibraryTest {
     static class Quote {
         transient int fee;
         transient int hash;
+        transient List<String> vouchers = List.of();
     }
 
     @CacheNamespace
@@ -740,7 +742,8 @@ class LibraryTest {
             Quote price = new Quote();
             price.fee = fee;
             price.hash = 7;
-            assertEquals(fee, StepsTest.collectWarnings("assent.spring", "This may be",
+            price.vouchers = Collections.nCopies(fee, "spring");
+            assertEquals(2 * fee, StepsTest.collectWarnings("assent.spring", "This may be",
                     () -> s.run(true, () -> steps.charge(store(write), price))).size());
         }
     }

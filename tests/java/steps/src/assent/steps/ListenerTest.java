@@ -13,6 +13,7 @@ import assent.client.Guard;
 import assent.client.Step;
 import assent.client.Tcc;
 import assent.jta.AssentJta;
+import assent.steps.Shop.Code;
 import jakarta.persistence.EntityManager;
 import java.lang.reflect.Field;
 import java.sql.SQLException;
@@ -22,6 +23,8 @@ import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.FutureTask;
+import java.util.function.Function;
+import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
@@ -168,12 +171,13 @@ class ListenerTest {
     void aNameWithTheIdOfItsProcessIsReported() throws Exception {
         Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL));
         guard.createTable();
-        for (String suffix : List.of("0", "")) {
-            long pid = ProcessHandle.current().pid();
-            assertEquals(suffix.isEmpty() && pid >= 100, collectWarnings("assent.client", "This may be",
-                    () -> guard.consumeMessage("worker-" + pid + suffix, any -> UUID.randomUUID().toString(),
-                            (connection, call) -> { })).toString().contains("host of its process"));
-        }
+        long pid = ProcessHandle.current().pid();
+        Guard.Effect idle = (connection, call) -> { };
+        UnaryOperator<String> headers = any -> UUID.randomUUID().toString();
+        Function<Code, Boolean> warns = code -> collectWarnings("assent.client", "This may be", code).toString().contains("host");
+        assertEquals(false, warns.apply(() -> guard.consumeMessage("worker-" + pid + "0", headers, idle)));
+        assertEquals(pid >= 100, warns.apply(() -> guard.consumeMessage("worker-" + pid, headers, idle)));
+        assertEquals(true, warns.apply(() -> guard.consumeMessage("worker-" + UUID.randomUUID(), headers, idle)));
     }
 
     @Test

@@ -142,6 +142,12 @@ final class GuardedWork {
             });
         }
 
+        /** It also precedes a rollback. */
+        @Override
+        public void beforeCompletion() {
+            LocalScope.find().checkMarker(doubts, "the guarded work of " + method);
+        }
+
         @Override
         public void afterCommit() {
             hasCommitted = hasLastCallback;

@@ -18,6 +18,7 @@ import java.util.SortedSet;
 import java.util.function.Consumer;
 import org.springframework.beans.BeanUtils;
 import org.springframework.util.LinkedCaseInsensitiveMap;
+import org.springframework.util.ObjectUtils;
 import org.springframework.util.ReflectionUtils;
 
 /**
@@ -130,11 +131,15 @@ public final class Comparison {
     private String compareField(Field field, Object value, Object copy) {
         if (!Modifier.isTransient(field.getModifiers())) {
             return findDifference(value, copy);
-        } else if (value != null && BeanUtils.isSimpleValueType(value.getClass()) && !value.equals(copy)
-                && !field.getName().toLowerCase(Locale.ROOT).contains("hash")) {
+        } else if (isData(value) && !isSame(value, copy) && !field.getName().toLowerCase(Locale.ROOT).contains("hash")) {
             visitor.accept(new Loss("the value of its transient field " + field.getName() + ", which its callbacks do not get"));
         }
         return null;
+    }
+
+    private static boolean isData(Object value) {
+        return !ObjectUtils.isEmpty(value) && (BeanUtils.isSimpleProperty(value.getClass()) || value instanceof Record
+                || value instanceof Collection || value instanceof Map || value instanceof Optional);
     }
 
     static boolean isPlatformClass(Class<?> type) {
