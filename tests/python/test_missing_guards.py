@@ -14,6 +14,7 @@ import pytest
 import requests
 import servers
 import sqlalchemy
+import werkzeug.exceptions
 from processes import until
 from stacks import expect_report
 from test_guard import UNSIGNED, get_status, make_request
@@ -181,12 +182,27 @@ def test_a_confirm_without_a_try(connection, caplog):
             pass
 
 
-def test_a_message_that_is_sent_before_its_rollback(assent_client, connection, caplog):
-    with servers.serve(lambda request: (200, b"")) as url, expect_report("logged", "is sent although", caplog):
-        with pytest.raises(KeyError):
-            with assent_client.message_on_commit(connection, [assent.Step(url)], query_url=url, timeout_ms=1) as xid:
-                assert assent_client.state(xid, wait=90).status == "COMMITTED"
+@pytest.mark.parametrize("status, fails, error, text", [
+    (200, True, assent.OutcomeUnknown, "is sent although"), (409, False, assent.OutcomeUnknown, "is not sent although"),
+    (409, True, KeyError, None)])
+def test_a_query_that_contradicts_the_local_transaction(assent_client, connection, status, fails, error, text):
+    with servers.serve(lambda request: (status, b"")) as url, pytest.raises(error, match=text):
+        with assent_client.message_on_commit(connection, [assent.Step(url)], query_url=url, timeout_ms=1) as xid:
+            assert assent_client.state(xid, wait=90).status == ("COMMITTED" if status == 200 else "ROLLED_BACK")
+            if fails:
                 raise KeyError
+
+
+@pytest.mark.parametrize("error, report", [
+    (fastapi.HTTPException(303), "logged"), (werkzeug.exceptions.HTTPException(response=flask.redirect("/")), "logged"),
+    (fastapi.HTTPException(404), "")])
+def test_a_redirect_that_rolls_back(assent_client, resources, postgresql, caplog, error, report):
+    engine = sqlalchemy.create_engine(postgresql.url, poolclass=sqlalchemy.NullPool)
+    with expect_report(report, "raise it after the block", caplog), pytest.raises(type(error)):
+        with engine.connect() as connection, assent_client.transaction() as tx:
+            tx.join(postgresql.name, connection)
+            connection.exec_driver_sql(f"insert into account values ('{secrets.token_hex(8)}', 1)")
+            raise error
 
 
 def test_a_copy_of_an_intercepted_session(caplog):

@@ -9,6 +9,7 @@ import functools
 import inspect
 import secrets
 import sqlite3
+import threading
 import typing
 import uuid
 import zoneinfo
@@ -428,6 +429,18 @@ def test_a_callback_that_reads_an_unlisted_context_variable_is_logged(sqlite, ca
     engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
     with stacks.expect_report(report, "reads the context variable surge", caplog):
         contextvars.copy_context().run(call)
+
+
+@pytest.mark.parametrize("value, report", [(2, "logged"), (object(), "")])
+def test_a_callback_that_reads_a_thread_local_is_logged(sqlite, caplog, value, report):
+    def change(session):
+        session.execute(sqlalchemy.text(f"update account set balance = {len(vars(request))}"))
+
+    (request := threading.local()).depot = value
+    sqlite.run("insert into account values ('a', 0)")
+    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
+    with stacks.expect_report(report, "reads a threading.local", caplog):
+        run(Trial().run(assent.Steps(engine).saga_step(compensate=change)(change)))
 
 
 def test_a_saga_that_outlives_the_rollback_of_its_block_is_logged(assent_client, caplog):

@@ -24,8 +24,8 @@ from ._state import State, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transaction import AsyncTransaction, Mode, Transaction, begin_new, check_urls, report, run_global
 from ._transport import Token, Trace, Transport, quote
 
-SENT_WITHOUT_COMMIT = (
-    "the message %r is sent although its local transaction has rolled back: undo its effect, and let the handler of "
+CONTRADICTED = (
+    "the message is {} although its local transaction has {}: repair the data, and let the handler of "
     "`query_url` enter a guard on the same database"
 )
 NO_COMPENSATION = (
@@ -202,7 +202,8 @@ class AsyncClient(BaseClient):
         async def submit() -> None:
             nonlocal is_committed
             is_committed = True
-            await report(transport, "transaction/message", xid=xid)
+            conflict = CONTRADICTED.format("not sent", "committed")
+            await report(transport, "transaction/message", 0, conflict, xid=xid)
 
         try:
             async with run_guarded(local, table, call, submit) as verdict:
@@ -222,8 +223,8 @@ class AsyncClient(BaseClient):
                 if isinstance(failure, Error) and failure.code == "CORRUPT":
                     raise OutcomeUnknown(failure.message, xid) from error
             if outcome == "ABORTED":
-                reason = type(error).__name__
-                await report(transport, "transaction/rollback", if_decided=SENT_WITHOUT_COMMIT, xid=xid, reason=reason)
+                conflict = CONTRADICTED.format("sent", "rolled back")
+                await report(transport, "transaction/rollback", 0, conflict, xid=xid, reason=type(error).__name__)
             elif isinstance(error, Exception) and (is_committing or outcome == "COMMITTED"):
                 raise OutcomeUnknown(f"{error}; the query to the sender decides", xid) from error
             raise

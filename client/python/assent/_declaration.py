@@ -8,6 +8,7 @@ import functools
 import http
 import inspect
 import re
+import threading
 import types
 import typing
 from collections.abc import Callable, Container, Mapping
@@ -89,12 +90,13 @@ class Function:
         return {name[0] if isinstance(name, tuple) else name for name in names} & self.parameters.keys()
 
     @functools.cached_property
-    def context_variables(self) -> list[contextvars.ContextVar[Any]]:
-        """Those that it reads, itself or through the functions of its module."""
+    def context_variables(self) -> list[Any]:
+        """Those that it reads, and the objects of `threading.local`, itself or through the functions of its module."""
         found, functions = [], [self._inner] if isinstance(self._inner, types.FunctionType) else []
         for function in functions:  # which grows
             for value in list_references(function):
-                if type(value) is contextvars.ContextVar and "set" not in function.__code__.co_names:
+                is_variable = type(value) is contextvars.ContextVar and "set" not in function.__code__.co_names
+                if is_variable or issubclass(type(value), threading.local):
                     found.append(value)
                 elif issubclass(type(value), types.FunctionType) and value.__globals__ is function.__globals__:
                     functions += [] if value in functions else [value]
@@ -185,7 +187,13 @@ class Declaration:
         """A callback runs without its caller's context, except for the variables that are `listed`."""
         for callback in self.callbacks.values():
             for variable in callback.context_variables:
-                if variable.name not in listed and variable in contextvars.copy_context():
+                if isinstance(variable, threading.local):
+                    if any(isinstance(one, _values.PLAIN) for one in vars(variable).values()):  # not a connection
+                        warn_once(
+                            f"{callback.name} reads a threading.local, but may run in another thread than the step "
+                            f"{self.name}: pass the value as an argument"
+                        )
+                elif variable.name not in listed and variable in contextvars.copy_context():
                     warn_once(
                         f"{callback.name} reads the context variable {variable.name}, but may not get the value that "
                         f"the step {self.name} has: list the variable in Steps(context=) or ASSENT_STEP_CONTEXT"

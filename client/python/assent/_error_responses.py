@@ -10,6 +10,7 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
+from ._errors import Refused
 from ._scope import current, get_handler_scope, warn_once
 
 KEY = "assent.outcome"  # in a WSGI environment
@@ -21,6 +22,10 @@ MESSAGE = (
 OF_DELIVERY = (
     "a request has left a block of consume() by `return` with the status {}, but the block has committed, so a "
     "redelivery is skipped: raise an exception, or use guard.enter() in an HTTP service"
+)
+RAISED_SUCCESS = (
+    "a redirect or another successful response is raised within a transaction(), which therefore rolls back: "
+    "raise it after the block"
 )
 RETURNED_ERROR = (
     "a handler has returned {}, which FastAPI sends as the body of a successful response, so its work counts as done: "
@@ -50,6 +55,16 @@ class RequestOutcome:
 
 
 current_outcome: contextvars.ContextVar[RequestOutcome | None] = contextvars.ContextVar("assent_outcome", default=None)
+
+
+def read_status(error: BaseException) -> int | None:
+    """None unless it stands for a response, as the HTTP exceptions of Starlette and Werkzeug do."""
+    if isinstance(error, Refused):
+        return error.status
+    if any(base.__name__ == "HTTPException" for base in type(error).__mro__):
+        own = getattr(error, "status_code", None) or getattr(error, "code", None)
+        return own or getattr(getattr(error, "response", None), "status_code", 500)  # as from abort(redirect())
+    return None
 
 
 def check_returned_error(result: object) -> None:

@@ -22,7 +22,7 @@ from types import CodeType
 from typing import Any, Literal, NamedTuple
 
 from ._blocking import is_blocking, run
-from ._errors import Refused
+from ._error_responses import read_status
 from ._scope import Block, View, current, enter_scope, find_handler_scope, log, warn_once, watch_call
 
 Result = Literal["SUCCESS", "ONGOING", "FAILURE", "ERROR"]  # after the last, the coordinator repeats the call
@@ -87,12 +87,7 @@ class FinalResponse:
 
 
 def classify_exception(error: BaseException) -> Result | None:
-    """None unless it stands for a response, as the HTTP exceptions of Starlette and Werkzeug do."""
-    if isinstance(error, Refused):
-        return classify_response(error.status, None)
-    if any(base.__name__ == "HTTPException" for base in type(error).__mro__):
-        return classify_response(getattr(error, "status_code", None) or getattr(error, "code", None) or 500, None)
-    return None
+    return None if (status := read_status(error)) is None else classify_response(status, None)
 
 
 @functools.lru_cache(maxsize=1000)

@@ -23,7 +23,7 @@ from ._blocking import is_blocking, is_in_event_loop, make_blocking, run, shield
 from ._call import Call, format_headers
 from ._commit_order import CommitOrder
 from ._database import NO_COMMIT
-from ._error_responses import find_outcome
+from ._error_responses import RAISED_SUCCESS, find_outcome, read_status
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown
 from ._foreign import read_error_code
 from ._handler import current_handler
@@ -128,16 +128,15 @@ async def begin_new(transport: Transport, path: str, **fields: Any) -> dict[str,
 
 
 async def report(transport: Transport, path: str, wait: float = 0, if_decided: str = "", **fields: Any) -> State | None:
-    """Tell the cluster what it would also find out by a timeout.  Log `if_decided` if it has decided otherwise."""
+    """Tell the cluster what it would also find out by a timeout.  Raise `if_decided` if it has decided otherwise."""
     named = _json.name_fields(wait_ms=limit_wait_ms(wait), **fields)
     try:
         with shield():
             return parse_state(await transport.request("POST", path, named, timeout=REPORT_SECONDS))
     except (Error, OutcomeUnknown) as error:
         if if_decided and getattr(error, "code", "") == "TXN_DECIDED":
-            log.error(if_decided, fields["xid"])
-        else:
-            log.warning("%s for %r failed, and is left to the cluster: %s", path, fields["xid"], error)
+            raise OutcomeUnknown(if_decided, fields["xid"]) from error
+        log.warning("%s for %r failed, and is left to the cluster: %s", path, fields["xid"], error)
     return None
 
 
@@ -585,6 +584,8 @@ async def run_global(
                     await tx._vote(is_nested)
                 except BaseException as error:
                     await tx._roll_back(error, wait)
+                    if (read_status(error) or 500) < 400 and tx._has_work():
+                        warn_once(RAISED_SUCCESS)
                     if parent is not None and parent._count_writes() != earlier_writes:
                         parent._scope.warn_before_commit(PARENT_WRITE)
                     if f'"{NO_COMMIT}"' in str(error):  # PostgreSQL quotes the fence as an unknown parameter

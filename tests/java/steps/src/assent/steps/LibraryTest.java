@@ -47,9 +47,12 @@ import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
 import java.util.Comparator;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Locale;
@@ -216,6 +219,14 @@ class LibraryTest {
         public void forgetRow(int script, Map<String, String> row) {
         }
 
+        @SagaStep(compensate = "returnLots")
+        public void takeLots(int script, HashMap<String, Integer> lots, Basket basket) {
+            Shop.runScript(script);
+        }
+
+        public void returnLots(int script, HashMap<String, Integer> lots, Basket basket) {
+        }
+
         @SagaStep(compensate = "unsplit")
         public void split(int script, Set<String> names) {
             Shop.runScript(script);
@@ -241,6 +252,11 @@ class LibraryTest {
 
         public void refund(int script, Quote price) {
         }
+    }
+
+    @SuppressWarnings("serial")
+    static class Basket extends ArrayList<String> {
+        int rebate;
     }
 
     static class Quote {
@@ -753,6 +769,18 @@ class LibraryTest {
         String url = s.url.replace("127.0.0.1", "localhost") + "/missing";
         assertEquals(1, StepsTest.collectWarnings("assent.spring", "A request to {0} takes no part",
                 () -> s.run(true, () -> s.context.getBean(RestTemplate.class).getForEntity(url, String.class))).size());
+    }
+
+    @Test
+    void theLostOrderOrFieldOfACollectionIsReported() {
+        for (int rebate = 0; rebate < 2; rebate++) {
+            Basket basket = new Basket();
+            basket.rebate = rebate;
+            HashMap<String, Integer> lots = new LinkedHashMap<>();
+            (rebate == 0 ? List.of("a", "b") : List.of("b", "a")).forEach(lot -> lots.put(lot, 1));
+            assertEquals(2 * rebate, StepsTest.collectWarnings("assent.spring", "This may be",
+                    () -> s.run(true, () -> steps.takeLots(store(write), lots, basket))).size());
+        }
     }
 
     @Test

@@ -10,6 +10,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.client.AssentClient;
 import assent.client.Guard;
+import assent.client.OutcomeUnknownException;
 import assent.client.Step;
 import assent.client.Tcc;
 import assent.jta.AssentJta;
@@ -189,19 +190,37 @@ class ListenerTest {
                 guard.handle("POST", "/", headers::get, new byte[0], (connection, call) -> { }))).toString().contains("no try"));
     }
 
-    @Test
-    void aMessageThatIsSentBeforeItsRollbackIsReported() throws Exception {
+    @ParameterizedTest
+    @CsvSource({"message, is sent although", "rollback, is not sent although"})
+    void aQueryThatContradictsTheLocalTransactionIsAnError(String decision, String text) throws Exception {
         Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL));
         guard.createTable();
         String xid = UUID.randomUUID().toString();
         String url = "http://127.0.0.1:1/";
-        AssentClient client = Service.CLIENT;
-        assertEquals(List.of(xid), collectWarnings("assent.client", "The message", () -> assertThrows(ArithmeticException.class,
-                () -> client.message(xid).option("delayMs", 3_600_000).step(Step.of("credit", url, 1))
-                        .submitWith(guard, url, (connection, call) -> {
-                            client.post("/transaction/message", Map.of("xid", xid)); // as after a query's wrong 200
-                            throw new ArithmeticException();
-                        }))));
+        assertTrue(assertThrows(OutcomeUnknownException.class, () -> Service.CLIENT.message(xid).option("delayMs", 3_600_000)
+                .step(Step.of("credit", url, 1)).submitWith(guard, url, (connection, call) -> {
+                    Service.CLIENT.post("/transaction/" + decision, Map.of("xid", xid)); // as after the query's response
+                    if (decision.equals("message")) {
+                        throw new ArithmeticException();
+                    }
+                })).getMessage().contains(text));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"InnoDB, false", "MyISAM, true"})
+    void aWriteThatOutlivesAFailedEffectIsReported(String engine, boolean warns) throws Exception {
+        Service.connect(Service.MARIADB).execute("create or replace table scratch (n int) engine = " + engine);
+        try (ConfigurableApplicationContext context = start("spring.datasource.url=" + Service.MARIADB)) {
+            Guard guard = Guard.unsigned(context.getBean(DataSource.class));
+            guard.createTable();
+            assertEquals(warns, collectWarnings("assent.client", "This may be", () -> assertThrows(ArithmeticException.class,
+                    () -> guard.consumeMessage("credits", any -> "" + UUID.randomUUID(), (connection, call) -> {
+                        context.getBean(JdbcTemplate.class).update("insert into scratch values (1)");
+                        throw new ArithmeticException();
+                    }))).toString().contains("MyISAM"));
+        } finally {
+            Service.connect(Service.MARIADB).execute("drop table scratch");
+        }
     }
 
     @Test

@@ -3,12 +3,15 @@ package assent.client;
 import assent.client.internal.CallThreads;
 import assent.client.internal.GuardEntry;
 import java.sql.Connection;
+import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.sql.Statement;
 import java.util.Map;
 import javax.sql.DataSource;
 
 /** Runs the guard's work in a transaction of its own, which has ended when the call returns. */
 final class LocalTransaction {
+    private static final int INCOMPLETE_ROLLBACK = 1196;
     private static final boolean HAS_SPRING = isPresent("org.springframework.jdbc.datasource.DataSourceUtils")
             && isPresent("org.springframework.context.ApplicationContextInitializer");
 
@@ -85,6 +88,7 @@ final class LocalTransaction {
         try {
             if (!(cause instanceof Error)) {
                 connection.rollback();
+                checkKeptChanges(connection);
                 return true;
             }
         } catch (SQLException | RuntimeException | Error e) {
@@ -92,6 +96,20 @@ final class LocalTransaction {
         }
         discard(connection, cause);
         return false;
+    }
+
+    private static void checkKeptChanges(Connection connection) throws SQLException {
+        if (!connection.getMetaData().getDatabaseProductName().matches("MariaDB|MySQL")) {
+            return;
+        }
+        try (Statement statement = connection.createStatement(); ResultSet warnings = statement.executeQuery("show warnings")) {
+            while (warnings.next()) {
+                if (warnings.getInt(2) == INCOMPLETE_ROLLBACK) {
+                    CallSites.warnOnce("a failed effect has left changes in a table without transactions, such as MyISAM, and a "
+                            + "repetition makes them again. Convert that table to InnoDB");
+                }
+            }
+        }
     }
 
     static void discard(Connection connection, Throwable cause) {

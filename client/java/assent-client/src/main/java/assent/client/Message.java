@@ -44,6 +44,8 @@ public final class Message {
      * Runs {@code work} in a local transaction of the guard's database, and sends the message if and only if
      * that commits. {@code queryUrl} must lead to {@link Guard#handle} on the same database: the cluster asks
      * there if this process fails in between. A repetition with the same xid skips work that has committed.
+     *
+     * @throws OutcomeUnknownException if that query has decided otherwise than the local transaction
      */
     public void submitWith(Guard guard, String queryUrl, Guard.Effect work) throws SQLException {
         Map<String, Object> prepare = new LinkedHashMap<>(fields);
@@ -59,25 +61,30 @@ public final class Message {
             }
         } catch (SQLException | RuntimeException e) {
             try { // the commit may have succeeded, here or in a concurrent repetition
-                decide(guard.hasCommitted(call) ? "/transaction/message" : "/transaction/rollback");
+                decide(guard.hasCommitted(call));
             } catch (SQLException unknown) {
                 e.addSuppressed(unknown);
+            } catch (OutcomeUnknownException contradiction) {
+                contradiction.addSuppressed(e);
+                throw contradiction;
             }
             throw e;
         }
-        decide("/transaction/message");
+        decide(true);
     }
 
-    private void decide(String path) {
+    private void decide(boolean hasCommitted) {
         try {
-            client.post(path, Map.of("xid", xid));
+            client.post(hasCommitted ? "/transaction/message" : "/transaction/rollback", Map.of("xid", xid));
         } catch (AssentException e) {
-            if (path.endsWith("rollback") && "TXN_DECIDED".equals(e.code())) {
-                LOG.log(Level.ERROR, "The message {0} is sent although its local transaction has rolled back. Undo its "
-                        + "effect, and let the URL of its query lead to Guard.handle on the same database", xid);
-            } else {
+            if (!"TXN_DECIDED".equals(e.code())) {
                 LOG.log(Level.WARNING, "The status query will decide the message {0}: {1}", xid, e.getMessage());
+                return;
             }
+            throw new OutcomeUnknownException("the message " + (hasCommitted
+                    ? "is not sent although its local transaction has committed"
+                    : "is sent although its local transaction has rolled back")
+                    + ". Repair the data, and let the URL of its query lead to Guard.handle on the same database", xid, null, e);
         }
     }
 }

@@ -3,10 +3,13 @@ package assent.spring.steps;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
 import java.util.IdentityHashMap;
 import java.util.Iterator;
+import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
@@ -47,6 +50,11 @@ public final class Comparison {
         if (findComparator(value) != null && findComparator(copy) == null) {
             visitor.accept(new Loss("its comparator as JSON, so its callbacks get other lookups and another order. Pass a list "
                     + "or a plain map"));
+        } else if (losesOrder(value, copy)) {
+            visitor.accept(new Loss("the order of a map or set. Declare it as Map, Set or its own class"));
+        }
+        if (losesFields(value, copy)) {
+            visitor.accept(new Loss("the fields of a class that is a collection or map. Pass a record that contains one"));
         }
         if (value instanceof LinkedCaseInsensitiveMap && !(copy instanceof LinkedCaseInsensitiveMap)) {
             visitor.accept(new Loss("that its map ignores the case of keys, as a row of JdbcTemplate does, so a lookup in a "
@@ -79,6 +87,20 @@ public final class Comparison {
             return Objects.deepEquals(value, copy) ? null : " changes";
         }
         return open.get(value) == copy ? null : compareFields(value, copy);
+    }
+
+    private static boolean losesOrder(Object value, Object copy) {
+        if (value instanceof LinkedHashMap<?, ?> map && copy instanceof Map<?, ?> other) {
+            return !new ArrayList<>(map.keySet()).equals(new ArrayList<>(other.keySet()));
+        }
+        return value instanceof LinkedHashSet<?> set && copy instanceof Set<?> other && set.equals(other)
+                && !new ArrayList<>(set).equals(new ArrayList<>(other));
+    }
+
+    /** Jackson writes only the elements. */
+    private static boolean losesFields(Object value, Object copy) {
+        return (value instanceof Collection || value instanceof Map) && copy != null && value.getClass() == copy.getClass()
+                && !isPlatformClass(value.getClass()) && new Comparison(ignored -> { }).compareFields(value, copy) != null;
     }
 
     private static Object findComparator(Object value) {
