@@ -6,6 +6,7 @@ import os
 import secrets
 import socket
 import sqlite3
+import threading
 
 import fastapi.testclient
 import flask
@@ -157,8 +158,10 @@ def test_a_consumer_whose_name_changes(connection, caplog):
 
 @pytest.mark.parametrize("name, host, report", [
     ("fuel-4711", "fuel", "logged"), ("fuel-47110", "fuel", ""), ("fuel@web-1", "web-1.example.com", "logged"),
-    ("fuel-3fa85f64", "fuel", "logged"), ("12345678-1234-4234-8234-123456789012", "fuel", "logged"), ("v20260101", "fuel", "")])
+    ("fuel-3fa85f64", "fuel", "logged"), ("12345678-1234-4234-8234-123456789012", "fuel", "logged"), ("v20260101", "fuel", ""),
+    ("fuel-pool_1", "fuel", "logged")])
 def test_a_consumer_that_is_named_after_its_process(connection, caplog, monkeypatch, name, host, report):
+    monkeypatch.setattr(threading.current_thread(), "name", "pool_1")
     monkeypatch.setattr(os, "getpid", lambda: 4711)
     monkeypatch.setattr(socket, "gethostname", lambda: host)
     with expect_report(report, "id or host of its process", caplog), UNSIGNED.consume(connection, {"id": "a"}, consumer=name):

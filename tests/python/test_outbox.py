@@ -178,6 +178,20 @@ def test_a_message_beside_an_increment_of_no_row_is_reported(run, caplog):
 
 
 @pytest.mark.parametrize("run", [stack for stack in STACKS if stack.server == "mariadb"], ids=str, indirect=True)
+def test_a_message_after_a_caught_deadlock_is_reported(run, caplog):
+    async def test(sender):
+        for code, report in (1213, "logged"), (1205, ""), (1020, "logged"), (1062, ""):
+            with stacks.expect_report(report, "has caught a deadlock", caplog):
+                async with sender.begin():
+                    with pytest.raises(Exception, match=str(code)):
+                        await sender.layer.execute(f"signal sqlstate 'HY000' set mysql_errno = {code}")
+                    await sender.send("paid")
+        assert await sender.list_outcomes() == ["COMMITTED"] * 4
+
+    run(test)
+
+
+@pytest.mark.parametrize("run", [stack for stack in STACKS if stack.server == "mariadb"], ids=str, indirect=True)
 def test_a_message_after_a_procedure_that_rolls_back_is_reported(run, mariadb, caplog):
     async def test(sender):
         for body, report in ("do 1", ""), ("rollback", "logged"):

@@ -45,8 +45,8 @@ OTHER_NAME = (
     "threads, processes and queues"
 )
 NAME_OF_PROCESS = (
-    "a consumer's name contains a random id, or the id or host of its process, so another process handles a "
-    "redelivered message again: give it the same name in all its processes"
+    "a consumer's name seems to contain a random id, its thread, or the id or host of its process.  If it differs "
+    "between workers or after a restart, a redelivered message is handled again: use a constant name"
 )
 OTHER_REQUEST = (
     "the guard skips a repeated {}, but its path or body differs from that of the first: give each piece of work "
@@ -140,9 +140,9 @@ def describe_site(frames: Sequence[FrameType]) -> str:
 @functools.lru_cache(maxsize=CALLS_MAX)
 def check_name(consumer: str) -> None:
     """A small number may be a version, and a host without a digit may be named after its service."""
-    host = socket.gethostname().partition(".")[0]
+    owners = socket.gethostname().partition(".")[0], threading.current_thread().name
     has_pid = os.getpid() >= 100 and str(os.getpid()) in re.findall(r"\d+", consumer)
-    if has_pid or (host in consumer and re.search(r"\d", host)) or RANDOM.search(consumer):
+    if has_pid or any(one in consumer and re.search(r"\d", one) for one in owners) or RANDOM.search(consumer):
         warn_once(NAME_OF_PROCESS)
 
 

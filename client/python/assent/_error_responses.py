@@ -25,7 +25,7 @@ OF_DELIVERY = (
 )
 RAISED_SUCCESS = (
     "a redirect or another successful response is raised within a transaction(), which therefore rolls back: "
-    "raise it after the block"
+    "if the work should commit, raise it after the block"
 )
 RETURNED_ERROR = (
     "a handler has returned {}, which FastAPI sends as the body of a successful response, so its work counts as done: "

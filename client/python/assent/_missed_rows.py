@@ -2,11 +2,14 @@
 
 import dataclasses
 import re
+import sys
 
+from ._foreign import read_error_code
 from ._scope import warn_once
 from ._unseen_writes import INCREMENT, WRITE
 
 CONNECTIONS_MAX = 1000
+MYSQL_ABORTED = 1213, 1020  # a deadlock, and a conflict under MariaDB's innodb_snapshot_isolation
 # MySQL runs the text of a comment that begins with "!".
 LEADING = re.compile(r"(?:\s|(?:--|#)[^\n]*|/\*M?!\d*|/\*.*?\*/)*", re.DOTALL)
 COMMITTING = re.compile(  # on MySQL
@@ -55,6 +58,7 @@ class OutsideTransaction:
 
     missed: MissedRows = dataclasses.field(default_factory=MissedRows)
     may_have_ended: bool = False  # it has called a procedure, or run DDL
+    is_aborted: bool = False  # an error has rolled back its earlier statements
     has_message: bool = False  # on MariaDB or MySQL
 
 
@@ -74,6 +78,8 @@ def forget_transaction(driver: object) -> None:
 def note_outside_result(driver: object, sql: object, has_written: bool | None) -> None:
     if not isinstance(sql, str):
         return
+    if has_written is None and (error := sys.exception()) and read_error_code(error) in MYSQL_ABORTED:
+        get_outside_transaction(driver).is_aborted = True
     verb, known = LEADING.sub("", sql[:1000], 1)[:32].lower(), transactions.get(id(driver))
     is_committing = COMMITTING.match(verb)
     if known and known.has_message and is_committing:

@@ -33,6 +33,10 @@ if TYPE_CHECKING:
     from ._client import AsyncClient, BaseClient, Client
 
 NO_TRANSACTION = "send() needs an open transaction, but the connection commits each statement by itself"
+ABORTED = (
+    "a transaction with a message has caught a deadlock or conflict that has rolled back its earlier writes and "
+    "messages, but commits the rest: let that error pass, and repeat the entire transaction"
+)
 ENDED_BY_CALL = (
     "a message follows a procedure or statement that has ended the transaction, so it is sent apart from the earlier "
     "writes: leave both to the transaction, and let the procedure signal its error"
@@ -77,6 +81,8 @@ class Pending:
         if (self.tables or self.prepared) and id(self.database.connection) not in enlisted:
             check_sent_messages(hooks, own)
             known = get_outside_transaction(self.database.connection)
+            if known.is_aborted:
+                warn_once(ABORTED)
             tables, known.missed = known.missed.list_tables(), MissedRows()
             for table in tables:
                 if (scope := current.get()) is None or not scope.is_deliberate:

@@ -379,7 +379,7 @@ class ConsumerTest {
                 assertThrows(ArithmeticException.class, () -> consumer.consumeAndFail("drop table if exists missing"));
             })).toString().contains("consumeAndFail has gone on after a procedure or DDL"));
             String failure = database.equals(POSTGRESQL) ? "select missing"
-                    : "signal sqlstate '40001' set mysql_errno = 1213"; // as after a deadlock
+                    : "signal sqlstate '40001' set mysql_errno = " + (refuses ? 1213 : 1020); // as after a deadlock or conflict
             expectReport("has caught an SQL error", () -> {
                 consumer.consume(createId(), credit, NOTHING);
                 deliverInOwn(createId(), () -> {

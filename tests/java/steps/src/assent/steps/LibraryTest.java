@@ -785,9 +785,11 @@ class LibraryTest {
 
     @Test
     void aRowWhoseKeysHaveNoCaseIsReported() {
-        for (Map<String, String> row : List.of(Map.<String, String>of(), new LinkedCaseInsensitiveMap<String>())) {
+        for (Map<String, String> row : List.of(new HashMap<String, String>(), new LinkedCaseInsensitiveMap<String>())) {
+            row.put("fee", "1");
             assertEquals(row instanceof LinkedCaseInsensitiveMap, StepsTest.collectWarnings("assent.spring", "This may be", () ->
-                    s.run(true, () -> steps.passRow(store(write), row))).toString().contains("ignores the case"));
+                    s.run(true, () -> steps.passRow(store(write), Collections.unmodifiableMap(row)))).toString()
+                    .contains("ignores the case"));
         }
     }
 

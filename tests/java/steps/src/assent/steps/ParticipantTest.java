@@ -11,6 +11,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRED;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
 
+import assent.client.Call;
 import assent.client.Guard;
 import assent.steps.Shop.Code;
 import jakarta.persistence.EntityManager;
@@ -46,6 +47,7 @@ import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.http.HttpMethod;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.security.config.annotation.web.builders.HttpSecurity;
 import org.springframework.security.web.SecurityFilterChain;
@@ -186,6 +188,19 @@ class ParticipantTest {
             }
             (way.equals("after") ? write : way.equals("functionAfter") ? function : read).run();
             return "status " + status;
+        }
+
+        @PostMapping({"/action/static/{test:isRun}/{id}", "/action/static/{test:isSuccess}/{id}"})
+        String enter(@PathVariable("test") String test, @PathVariable("id") int id, HttpServletRequest request) {
+            runMethod(PROPAGATION_REQUIRED, () -> {
+                Guard.Verdict verdict =
+                        Guard.enter(DataSourceUtils.getConnection(jdbc.getDataSource()), Call.of(request::getHeader));
+                if (test.equals("isRun") ? verdict == Guard.Verdict.RUN : verdict.isSuccess()) {
+                    jdbc.update("update account set balance = balance + 1 where id = ?", id);
+                }
+                jdbc.queryForList("select * from account where id = ?", id);
+            });
+            return "status 200";
         }
 
         @PostMapping("/action/dropsException/{id}")
@@ -333,6 +348,8 @@ class ParticipantTest {
             check(port, new Situation("nothing", "action", "has run no statement", 0, 0), false, warns);
             check(port, new Situation("unguarded", "compensate", "without having entered", 2, 2), false, warns);
             check(port, new Situation("loop", "action", "enters the guard again", 1, 1), false, warns);
+            check(port, new Situation("static/isRun", "action", null, 1, 1), false, false);
+            check(port, new Situation("static/isSuccess", "action", "has not returned RUN", 2, 2), false, warns);
             URI unguarded = URI.create("http://127.0.0.1:" + port + "/action/unguarded/" + openAccount(POSTGRESQL));
             assertEquals(warns, collectWarnings("assent.spring", "This may be", () -> HTTP.send(HttpRequest.newBuilder(unguarded)
                     .headers("Assent-Op", "action", "Assent-Attempt", "1").POST(HttpRequest.BodyPublishers.noBody()).build(),

@@ -4,22 +4,23 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 
-/** What tells this process from others. A small number may be a version, and a host without a digit that of a service. */
+/** What tells this worker from others. A small number may be a version, and a host without a digit that of a service. */
 final class ProcessNames {
     private static final long PID = ProcessHandle.current().pid();
     private static final Pattern NUMBER = Pattern.compile("(?<!\\d)" + PID + "(?!\\d)");
     private static final Pattern RANDOM = Pattern.compile("(?<![a-z\\d])(?=[a-f]*\\d)(?=\\d*[a-f])[a-f\\d]{8,}(?![a-z\\d])"
             + "|[a-f\\d]{8}(?:-[a-f\\d]{4}){3}");
     private static final String HOST = readHost().strip().replaceFirst("\\..*", "");
-    private static final boolean HAS_NUMBERED_HOST = HOST.chars().anyMatch(Character::isDigit);
 
     private ProcessNames() {
     }
 
     static boolean isIn(String name) {
-        return PID >= 100 && NUMBER.matcher(name).find() || HAS_NUMBERED_HOST && name.contains(HOST)
-                || RANDOM.matcher(name).find();
+        return PID >= 100 && NUMBER.matcher(name).find() || RANDOM.matcher(name).find()
+                || Stream.of(HOST, Thread.currentThread().getName())
+                        .anyMatch(owner -> name.contains(owner) && owner.chars().anyMatch(Character::isDigit));
     }
 
     /** {@code InetAddress.getLocalHost()} may wait for DNS. */

@@ -10,6 +10,7 @@ import assent.jta.internal.ServerWrites.Execution;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.springframework.transaction.support.TransactionSynchronization;
@@ -17,7 +18,8 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 
 /** What has happened within a transaction of a manager other than assent's. */
 final class LocalScope implements TransactionSynchronization {
-    private static final int MYSQL_DEADLOCK = 1213;
+    /** A deadlock, and a conflict under MariaDB's {@code innodb_snapshot_isolation}. Both roll back the transaction. */
+    private static final Set<Integer> MYSQL_ABORTED = Set.of(1213, 1020);
     private static final String POSTGRESQL_ABORTED = "25P02";
     /** The server is asked about every other statement. MySQL runs the text of a comment that begins with "!". */
     private static final Pattern CANNOT_END = Pattern.compile("(?is)(?:[\\s(]++|--[^\\n]*+|/\\*(?!M?!).*?\\*/)*+"
@@ -72,7 +74,7 @@ final class LocalScope implements TransactionSynchronization {
         } catch (SQLException e) {
             failed = connection;
             increments.noteResult(OwnSql.find() == null ? sql : null, null);
-            hasLostWrites |= writer != null && e.getErrorCode() == MYSQL_DEADLOCK;
+            hasLostWrites |= writer != null && MYSQL_ABORTED.contains(e.getErrorCode());
             throw e;
         }
     }

@@ -145,6 +145,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         /** Also by a static method. */
         private boolean hasEntered;
         private boolean hasRunEffect;
+        /** The latest call of a static method has forbidden the work, and no effect has run. */
+        private boolean isSkipped;
         private boolean isRepeated;
         /** Whether the application has run a statement and has changed a row. Its first guard resets both. */
         private boolean hasRun;
@@ -169,6 +171,10 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         WriteRule findRule(WriteRule ofWork) {
             hasRun = true;
             isAsking = false;
+            if (isSkipped) {
+                return new SeparateWrite(DoubtfulWork.SEPARATE_WRITES, "the handler of " + name + " writes although Guard.enter "
+                        + "has not returned RUN, so repeated and empty calls make that write too", Refusal.NEVER, null);
+            }
             if (openGuards == 0 && (hasLeftGuard || earlyWriters.contains(name))) {
                 return new SeparateWrite(DoubtfulWork.SEPARATE_WRITES, explainOutsideWrite(), refusal, this);
             }
@@ -273,6 +279,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                         + "that effect is skipped as a repetition. Do all work of a call in one effect");
             }
             hasRunEffect |= entry.runs();
+            isSkipped = !hasRunEffect && !entry.isEffect();
         }
 
         private void checkMissingGuard() {

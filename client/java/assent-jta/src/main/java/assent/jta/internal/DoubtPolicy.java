@@ -32,7 +32,8 @@ public final class DoubtPolicy {
     }
 
     public boolean refuses(DoubtfulWork kind, Refusal refusal) {
-        return !intended.contains(kind) && (refused.contains(kind) || refusesAll && refusal == Refusal.BY_ALL);
+        return refusal != Refusal.NEVER && !intended.contains(kind)
+                && (refused.contains(kind) || refusesAll && refusal == Refusal.BY_ALL);
     }
 
     /** Throws {@link AssentException} if the work is to be refused. */

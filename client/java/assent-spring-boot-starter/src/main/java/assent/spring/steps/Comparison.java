@@ -19,8 +19,8 @@ import java.util.Set;
 import java.util.SortedMap;
 import java.util.SortedSet;
 import java.util.function.Consumer;
+import java.util.stream.Stream;
 import org.springframework.beans.BeanUtils;
-import org.springframework.util.LinkedCaseInsensitiveMap;
 import org.springframework.util.ObjectUtils;
 import org.springframework.util.ReflectionUtils;
 
@@ -29,6 +29,8 @@ import org.springframework.util.ReflectionUtils;
  * use only an id.
  */
 public final class Comparison {
+    private static final int PROBED_KEYS = 8;
+
     private final Consumer<Object> visitor;
     /** The pairs whose comparison is running, which ends a cycle. */
     private final Map<Object, Object> open = new IdentityHashMap<>();
@@ -50,15 +52,14 @@ public final class Comparison {
         if (findComparator(value) != null && findComparator(copy) == null) {
             visitor.accept(new Loss("its comparator as JSON, so its callbacks get other lookups and another order. Pass a list "
                     + "or a plain map"));
+        } else if (ignoresCase(value) && !ignoresCase(copy)) {
+            visitor.accept(new Loss("that its map or set ignores the case of keys, as a row of JdbcTemplate does, so a lookup in "
+                    + "a callback may miss. Pass a record or a plain map"));
         } else if (losesOrder(value, copy)) {
             visitor.accept(new Loss("the order of a map or set. Declare it as Map, Set or its own class"));
         }
         if (losesFields(value, copy)) {
             visitor.accept(new Loss("the fields of a class that is a collection or map. Pass a record that contains one"));
-        }
-        if (value instanceof LinkedCaseInsensitiveMap && !(copy instanceof LinkedCaseInsensitiveMap)) {
-            visitor.accept(new Loss("that its map ignores the case of keys, as a row of JdbcTemplate does, so a lookup in a "
-                    + "callback may miss. Pass a record or a plain map"));
         }
         if (value instanceof Properties all && all.stringPropertyNames().stream().anyMatch(name -> !all.containsKey(name))) {
             visitor.accept(new Loss("the defaults of its Properties. Pass a map with all values"));
@@ -87,6 +88,14 @@ public final class Comparison {
             return Objects.deepEquals(value, copy) ? null : " changes";
         }
         return open.get(value) == copy ? null : compareFields(value, copy);
+    }
+
+    /** A wrapper hides the class and the comparator, so this tries a key. */
+    private static boolean ignoresCase(Object value) {
+        Set<?> keys = value instanceof Map<?, ?> map ? map.keySet() : value instanceof Set<?> set ? set : Set.of();
+        return keys.stream().limit(PROBED_KEYS).anyMatch(key -> key instanceof String text
+                && Stream.of(text.toUpperCase(Locale.ROOT), text.toLowerCase(Locale.ROOT))
+                        .anyMatch(other -> !other.equals(text) && keys.contains(other)));
     }
 
     private static boolean losesOrder(Object value, Object copy) {
