@@ -119,7 +119,10 @@ def test_a_redirect_commits_only_after_work(caller, service, http, caplog):
     respond_in_turn(service, service.respond(301, Location=hook))
     with caller.debit():
         assert http.get(hook).status_code == 200
-    assert caller.read_balances() == (25, 150)
+    respond_in_turn(service, service.respond(304))
+    with caller.debit():
+        assert http.get(hook).status_code == 304
+    assert caller.read_balances() == (0, 150)
 
 
 @for_services("fastapi-asyncpg")

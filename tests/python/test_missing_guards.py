@@ -179,6 +179,17 @@ def test_a_generator_that_is_closed_within_its_block(connection, caplog, limit, 
         list(itertools.islice(receive(), limit))
 
 
+def test_a_refilled_payload_keeps_its_values_in_each_step(assent_client):
+    bodies, payload = [], {"cents": -30}
+    with servers.serve(lambda request: bodies.append(request.body) or (200, b"")) as url:
+        steps = [assent.Step(url, "", payload)]
+        payload["cents"] = 20
+        steps.append(assent.Step(url, "", payload))
+        payload["cents"] = 30
+        assert assent_client.saga(steps, wait=60).status == "COMMITTED"
+    assert bodies == [b'{"cents":-30}', b'{"cents":30}']
+
+
 def test_a_confirm_without_a_try(connection, caplog):
     with expect_report("logged", "no try has committed", caplog), pytest.raises(assent.Refused, match="NO_TRY"):
         with UNSIGNED.enter(connection, make_request("confirm", "order")):

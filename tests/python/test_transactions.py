@@ -340,17 +340,18 @@ def test_a_failed_nested_block_that_has_written_for_its_parent_is_logged(client,
     bank.check(99, 100)
 
 
+@pytest.mark.parametrize("error", [KeyboardInterrupt, TimeoutError])
 @pytest.mark.parametrize("arrives", [True, False])
-def test_an_interrupted_commit_is_reported_or_rolled_back(client, bank, monkeypatch, caplog, arrives):
+def test_an_interrupted_commit_is_reported_or_rolled_back(client, bank, monkeypatch, caplog, arrives, error):
     async def interrupt(tx, *arguments):
         if arrives:
             await request_commit(tx, *arguments)
-        raise KeyboardInterrupt
+        raise error
 
     request_commit = assent.Transaction._request_commit
     monkeypatch.setattr(assent.Transaction, "_request_commit", interrupt)
-    with stacks.expect_report("logged" * arrives, "has committed despite KeyboardInterrupt", caplog):
-        with pytest.raises(KeyboardInterrupt), client.transaction(timeout_ms=3_600_000) as tx:
+    with stacks.expect_report("logged" * arrives, f"has committed despite {error.__name__}", caplog):
+        with pytest.raises(error), client.transaction(timeout_ms=3_600_000) as tx:
             bank.transfer(tx)
     check_end(client, tx, "COMMITTED" if arrives else "ROLLED_BACK")
     bank.check(*((75, 125) if arrives else (100, 100)))

@@ -16,7 +16,7 @@ from ._call import Call
 from ._database import GUARD_TABLE, check_table_name
 from ._errors import Error, OutcomeUnknown
 from ._guard import query_outcome, run_guarded
-from ._json import name_fields
+from ._json import decode, encode, name_fields
 from ._local import is_connector, open_local
 from ._scope import install_early_hooks, warn_once, watch_submission
 from ._single_use import SingleUse, make_context
@@ -34,27 +34,44 @@ NO_COMPENSATION = (
 )
 
 
-class Step:
+class Operation:
+    """It may be given a payload that the application changes afterwards."""
+
+    def __init__(self, **fields: Any) -> None:
+        self._fields = name_fields(**fields)
+        self._snapshot = ""  # the payload's JSON
+        with contextlib.suppress(TypeError, ValueError):  # the submission reports it
+            self._snapshot = encode(fields["payload"])
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({self._fields})"
+
+
+def list_fields(operations: Sequence[Operation]) -> list[dict[str, Any]]:
+    """If one object has been refilled for each operation, each gets the values that it was given."""
+    operations = list(operations)
+    listed = [dict(one._fields) for one in operations]
+    last = {id(one._fields.get("payload")): one._snapshot for one in operations}
+    for one, fields in zip(operations, listed, strict=True):
+        if one._snapshot and one._snapshot != last[id(fields.get("payload"))]:
+            fields["payload"] = decode(one._snapshot.encode())
+    return listed
+
+
+class Step(Operation):
     """A step of a saga or message.  Keywords are further fields of a step, such as `branch` and `keep_result`."""
 
     def __init__(self, action_url: str, compensate_url: str | None = None, payload: object = None, **fields: Any):
         check_urls(fields, action_url=action_url)
-        self._fields = name_fields(action_url=action_url, compensate_url=compensate_url, payload=payload, **fields)
-
-    def __repr__(self) -> str:
-        return f"Step({self._fields})"
+        super().__init__(action_url=action_url, compensate_url=compensate_url, payload=payload, **fields)
 
 
-class Branch:
+class Branch(Operation):
     """A branch of `Client.tcc()`.  Keywords are further fields of a branch."""
 
     def __init__(self, try_url: str, confirm_url: str, cancel_url: str, payload: object = None, **fields: Any):
         check_urls(fields, try_url=try_url, confirm_url=confirm_url, cancel_url=cancel_url)
-        urls = name_fields(try_url=try_url, confirm_url=confirm_url, cancel_url=cancel_url)
-        self._fields = urls | name_fields(payload=payload, **fields)
-
-    def __repr__(self) -> str:
-        return f"Branch({self._fields})"
+        super().__init__(try_url=try_url, confirm_url=confirm_url, cancel_url=cancel_url, payload=payload, **fields)
 
 
 class VectorStamp(NamedTuple):
@@ -149,7 +166,7 @@ class AsyncClient(BaseClient):
 
     async def saga(self, /, steps: Sequence[Step], *, xid: str | None = None, wait: float = 0, **fields: Any) -> State:
         """Submit a saga, and wait up to `wait` seconds for its end.  A rollback is a state, not an exception."""
-        named = [step._fields for step in steps]
+        named = list_fields(steps)
         exposed = named if fields.get("concurrent") and len(named) > 1 else named[:-1]
         if fields.get("on_failure") != "retry" and any("compensateUrl" not in step for step in exposed):
             warn_once(NO_COMPENSATION)
@@ -159,14 +176,14 @@ class AsyncClient(BaseClient):
         self, /, branches: Sequence[Branch], *, xid: str | None = None, wait: float = 0, **fields: Any
     ) -> State:
         """Submit a TCC transaction whose tries the coordinator makes; otherwise like `saga()`."""
-        named = [{"branch": f"{number:02}"} | branch._fields for number, branch in enumerate(branches, 1)]
+        named = [{"branch": f"{number:02}"} | branch for number, branch in enumerate(list_fields(branches), 1)]
         return await self._submit("transaction/begin", xid, wait, mode="TCC", execute=True, branches=named, **fields)
 
     async def message(
         self, /, steps: Sequence[Step], *, xid: str | None = None, wait: float = 0, **fields: Any
     ) -> State:
         """Send a message without a local transaction; otherwise like `saga()`."""
-        return await self._submit("transaction/message", xid, wait, steps=[step._fields for step in steps], **fields)
+        return await self._submit("transaction/message", xid, wait, steps=list_fields(steps), **fields)
 
     @make_context
     async def message_on_commit(
@@ -187,7 +204,7 @@ class AsyncClient(BaseClient):
             raise ValueError("query_url is empty: the message would be sent without a commit")
         if is_connector(connection):
             raise TypeError("message_on_commit() takes a connection, not a function that opens one")
-        transport, table, named = self._transport, check_table_name(guard_table), [step._fields for step in steps]
+        transport, table, named = self._transport, check_table_name(guard_table), list_fields(steps)
         local = await open_local(connection)
         try:
             begun = await begin_new(

@@ -22,6 +22,7 @@ from ._handler import UnsuccessfulResponse, classify_exception
 from ._lock_waits import LockWatch
 from ._overwrites import LOST_IN_REQUEST, Overwrites
 from ._propagation import (
+    NOT_MODIFIED,
     OUTSIDE_HEADER,
     REFUSAL_HEADER,
     SAFE_METHODS,
@@ -165,7 +166,8 @@ class JoinedRequest:
     async def finish(self, status: int, location: str, route: str, is_required: bool) -> None:
         """Vote for a successful response, and roll back for any other.  Raises Refused if the vote fails."""
         assert self.tx is not None
-        if not 200 <= status < 300 and not self._has_redirected_after_work(status, location):
+        is_success = 200 <= status < 300 or status == NOT_MODIFIED
+        if not is_success and not self._has_redirected_after_work(status, location):
             await self.roll_back(UnsuccessfulResponse())
             return
         for _, resource, local in self.tx._members:

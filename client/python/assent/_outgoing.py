@@ -11,6 +11,7 @@ import httpx
 from ._cluster import IDENTITY_HEADER
 from ._errors import Error, OutcomeUnknown
 from ._propagation import (
+    NOT_MODIFIED,
     OUTSIDE_HEADER,
     REFUSAL_HEADER,
     SAFE_METHODS,
@@ -107,7 +108,7 @@ class ServiceCall:
             return None
         self.has_response = True
         vote, refusal, is_success = headers.get(VOTE_HEADER), headers.get(REFUSAL_HEADER), 200 <= status < 300
-        if (is_success or status in SEE_OTHER) and vote == f"{self.xid}=commit":
+        if (is_success or status in (*SEE_OTHER, NOT_MODIFIED)) and vote == f"{self.xid}=commit":
             if write := headers.get(OUTSIDE_HEADER):
                 self._tx._scope.tolerate_write(f"in {self._name}, {write}")
             self._tx._tables.add_unseen(headers.get(TABLES_HEADER), self._message.name_service())

@@ -18,6 +18,7 @@ REFUSAL_HEADER = "Assent-Refusal"
 OUTSIDE_HEADER = "Assent-Outside-Write"
 STEP_HEADER = "Assent-Ran-Step"
 SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
+NOT_MODIFIED = 304
 SEE_OTHER = (302, 303)  # a handler may respond with these after it has done its work
 KEY_BYTES_MIN = 32
 TIMEOUT_MS_MAX = 999_999_999

@@ -518,7 +518,7 @@ class BaseTransaction:
         return sum(local.usage.writes for _, _, local in self._members if local.usage is not None)
 
     async def _report_interruption(self, error: BaseException) -> None:
-        """A cancellation, as by asyncio.timeout(), has met the commit.  The cluster refuses a rollback after that."""
+        """A cancellation or the exception of a signal handler or hook has met the commit, which may have arrived."""
         if self.state.status not in COMMITTED:  # or the branches would keep their locks until the deadline
             with shield(), contextlib.suppress(Exception):
                 self.state = parse_state(await self._transport.post("transaction/rollback", xid=self.xid))
@@ -608,7 +608,7 @@ async def run_global(
         if outer is not None:
             outer._accept_vote(child)
     except BaseException as error:
-        if has_voted and not is_nested and not isinstance(error, Exception):
+        if has_voted and not is_nested and not isinstance(error, Error | OutcomeUnknown):
             await tx._report_interruption(error)
         raise
     finally:

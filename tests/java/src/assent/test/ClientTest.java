@@ -12,6 +12,7 @@ import assent.client.AssentException;
 import assent.client.Clocks;
 import assent.client.Guard;
 import assent.client.OutcomeUnknownException;
+import assent.client.Saga;
 import assent.client.Step;
 import assent.client.Tcc;
 import assent.client.TransactionState;
@@ -33,6 +34,7 @@ import java.nio.file.Path;
 import java.security.MessageDigest;
 import java.sql.SQLException;
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
@@ -165,6 +167,18 @@ class ClientTest {
             first.commit(Duration.ZERO);
             assertTrue(second.lock("账户/7", WAIT) > token);
         }
+    }
+
+    @Test
+    void aRefilledPayloadKeepsItsValuesInEachStep() {
+        Map<String, Integer> payload = new HashMap<>(Map.of("cents", -30));
+        Saga saga = CLIENT.saga("refilled").step(Step.of("debit", URL, payload).compensate(""));
+        payload.put("cents", 20);
+        saga.step(Step.of("credit", URL, payload));
+        payload.put("cents", 30);
+        assertEquals("COMMITTED", saga.submit(WAIT).status());
+        assertEquals(List.of("{\"cents\":-30}", "{\"cents\":30}"),
+                EFFECTS.stream().map(effect -> effect.substring(effect.indexOf('{'))).toList());
     }
 
     @Test

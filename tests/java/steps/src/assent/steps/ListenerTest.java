@@ -11,6 +11,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import assent.client.AssentClient;
 import assent.client.Guard;
 import assent.client.OutcomeUnknownException;
+import assent.client.Saga;
 import assent.client.Step;
 import assent.client.Tcc;
 import assent.jta.AssentJta;
@@ -179,6 +180,18 @@ class ListenerTest {
         assertEquals(false, warns.apply(() -> guard.consumeMessage("worker-" + pid + "0", headers, idle)));
         assertEquals(pid >= 100, warns.apply(() -> guard.consumeMessage("worker-" + pid, headers, idle)));
         assertEquals(true, warns.apply(() -> guard.consumeMessage("worker-" + UUID.randomUUID(), headers, idle)));
+    }
+
+    @Test
+    void aRefilledPayloadIsReported() {
+        var payload = new Object() {
+            int cents;
+        };
+        Saga saga = Service.CLIENT.saga("never-submitted").step(Step.of("debit", "", payload));
+        for (payload.cents = 0; payload.cents < 2; payload.cents++) {
+            assertEquals(payload.cents, collectWarnings("assent.client", "This may be",
+                    () -> saga.step(Step.of("credit", "", payload))).size());
+        }
     }
 
     @Test

@@ -102,6 +102,13 @@ final class CallSites {
         return callers;
     }
 
+    /** Those of an object's own fields that are plain. */
+    static List<Object> listValues(Object holder) {
+        List<Object> values = new ArrayList<>();
+        readFields(holder, values, true);
+        return values;
+    }
+
     /** Adds the plain values that a lambda has captured, and returns the application's classes among the others. */
     private static List<String> readFields(Object holder, List<Object> values, boolean opensRecords) {
         List<String> classes = new ArrayList<>();

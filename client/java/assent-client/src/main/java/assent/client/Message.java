@@ -4,9 +4,7 @@ import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
 import java.sql.SQLException;
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.LinkedHashMap;
-import java.util.List;
 import java.util.Map;
 
 /** A reliable message: calls that are retried until they succeed. */
@@ -15,7 +13,7 @@ public final class Message {
 
     private final AssentClient client;
     private final String xid;
-    private final List<Map<String, Object>> steps = new ArrayList<>();
+    private final StepList steps = new StepList();
     private final Map<String, Object> fields;
 
     Message(AssentClient client, String xid) {
@@ -25,7 +23,7 @@ public final class Message {
     }
 
     public Message step(Step step) {
-        steps.add(step.checkFields());
+        steps.addStep(step);
         return this;
     }
 

@@ -1,14 +1,12 @@
 package assent.client;
 
 import java.time.Duration;
-import java.util.ArrayList;
-import java.util.List;
 import java.util.Map;
 
 /** The plan of a saga. Nothing is sent before {@link #submit}. */
 public final class Saga {
     private final AssentClient client;
-    private final List<Map<String, Object>> steps = new ArrayList<>();
+    private final StepList steps = new StepList();
     private final Map<String, Object> fields;
 
     Saga(AssentClient client, String xid) {
@@ -17,7 +15,7 @@ public final class Saga {
     }
 
     public Saga step(Step step) {
-        steps.add(step.checkFields());
+        steps.addStep(step);
         return this;
     }
 

@@ -1,0 +1,51 @@
+package assent.client;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import java.util.AbstractList;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.IdentityHashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+
+/** The fields of the steps of a saga or message. The application may refill one payload for each of them. */
+final class StepList extends AbstractList<Map<String, Object>> {
+    private final List<Map<String, Object>> steps = new ArrayList<>();
+    /** By payload, the steps that share its present values. */
+    private final Map<Object, Use> uses = new IdentityHashMap<>();
+
+    /** {@code values} is a shallow copy of a map, and otherwise stands for the payload's values. */
+    private record Use(Object values, List<Integer> steps) {
+    }
+
+    void addStep(Step step) {
+        Map<String, Object> fields = step.checkFields();
+        Object payload = fields.get("payload");
+        Object values = payload instanceof Map<?, ?> map ? new LinkedHashMap<>(map)
+                : payload == null || payload instanceof Collection || payload instanceof JsonNode ? String.valueOf(payload)
+                : CallSites.listValues(payload);
+        Use earlier = uses.get(payload);
+        if (earlier == null || !earlier.values.equals(values)) {
+            if (earlier != null && payload instanceof Map) {
+                earlier.steps.forEach(index -> steps.get(index).put("payload", earlier.values));
+            } else if (earlier != null) {
+                CallSites.warnOnce("two steps have one " + payload.getClass().getName() + " as their payload, which has been "
+                        + "changed in between, but both get its last values. Create a payload for each");
+            }
+            uses.put(payload, new Use(values, new ArrayList<>()));
+        }
+        uses.get(payload).steps.add(steps.size());
+        steps.add(new LinkedHashMap<>(fields));
+    }
+
+    @Override
+    public Map<String, Object> get(int index) {
+        return steps.get(index);
+    }
+
+    @Override
+    public int size() {
+        return steps.size();
+    }
+}
