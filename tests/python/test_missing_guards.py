@@ -2,6 +2,7 @@
 import contextlib
 import copy
 import itertools
+import json
 import os
 import secrets
 import socket
@@ -188,6 +189,22 @@ def test_a_refilled_payload_keeps_its_values_in_each_step(assent_client):
         payload["cents"] = 30
         assert assent_client.saga(steps, wait=60).status == "COMMITTED"
     assert bodies == [b'{"cents":-30}', b'{"cents":30}']
+
+
+@pytest.mark.parametrize("use, report", [
+    (id, "logged"), (dict, ""), (httpx.Headers, ""), (json.dumps, ""), (lambda found: found | {}, ""),
+    (lambda found: {} | found, ""), (lambda found: {**found}, ""), (lambda found: found["Assent-Xid"], "")])
+def test_a_try_without_its_headers(assent_client, caplog, use, report):
+    with expect_report(report, "were not used", caplog), assent_client.transaction("TCC") as tx:
+        use(tx.register("", ""))
+
+
+def test_a_block_that_hides_the_guard_table(postgresql):
+    with sqlalchemy.create_engine(postgresql.url, poolclass=sqlalchemy.NullPool).connect() as connection:
+        UNSIGNED.create_table(connection)
+        with pytest.raises(assent.Error, match="hides the table of guard rows"):
+            with UNSIGNED.enter(connection, make_request("action", secrets.token_hex(8))):
+                connection.exec_driver_sql("set local search_path to pg_catalog")
 
 
 def test_a_confirm_without_a_try(connection, caplog):

@@ -35,6 +35,7 @@ from ._scope import (
     warn_or_refuse,
 )
 from ._single_use import make_context
+from ._step_databases import is_missing_table
 from ._unseen_writes import Tables, list_views
 
 Headers = Mapping[str, object] | Iterable[tuple[str, object]] | None
@@ -57,6 +58,10 @@ NOT_DISCARDED = (
 DISCARDED = (
     "the guard has discarded the writes of a repeated call or message: write only if it is the first, and do work "
     "that each delivery needs in a transaction of its own, in assent.outside()"
+)
+HIDDEN_TABLE = (
+    "the block has changed its search_path or database, which hides the table of guard rows: restore it before the "
+    "block ends, or give the guard the table as SCHEMA.NAME"
 )
 NOT_HELD = (
     "a guarded block on a bare connection commits before the response is known: pass guard.enter() a session, or a "
@@ -188,7 +193,7 @@ async def finish_rows(local: Local, rows: Rows) -> bool:
     except Exception as error:
         if local.database.is_closed():
             raise
-        raise Error("CONFLICT", ENDED) from error
+        raise Error("CONFLICT", HIDDEN_TABLE if is_missing_table(error) else ENDED) from error
 
 
 def report_no_write(block: Block, cause: NoWrite) -> None:

@@ -1,9 +1,12 @@
-"""contextlib reports the second use of a context with an AttributeError, and a forgotten `with` not at all."""
+"""Results that the application must use.
+
+contextlib reports the second use of a context with an AttributeError, and a forgotten `with` not at all.
+"""
 
 import contextlib
 import functools
 import sys
-from collections.abc import AsyncIterator, Callable, Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from typing import Any, Generic, ParamSpec, TypeVar, cast
 
 from ._scope import warn_once
@@ -12,6 +15,32 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 UNUSED = "a block was created but never entered, so it has protected nothing: use it in a `with` statement"
+UNREAD = (
+    "the headers that register() returns were not used.  If the try has run without them, a guarded cancel finds no "
+    "try and leaves its work: make the try with those headers, through the guard"
+)
+
+
+class TryHeaders(dict[str, str]):
+    """Warns unless it is read.  A copy by `dict()` or `|` reads it too, because it overrides `__iter__()`."""
+
+    _is_read = False
+
+    def __getattribute__(self, name: str) -> Any:
+        if name in ("items", "keys", "values", "get", "copy"):
+            self._is_read = True
+        return super().__getattribute__(name)
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.keys())
+
+    def __getitem__(self, name: str) -> str:
+        self._is_read = True
+        return super().__getitem__(name)
+
+    def __del__(self) -> None:
+        if not self._is_read and not sys.is_finalizing():
+            warn_once(UNREAD)
 
 
 class SingleUse(Generic[T]):

@@ -47,6 +47,7 @@ from ._scope import (
     outside,
     warn_once,
 )
+from ._single_use import TryHeaders
 from ._state import POLL_SECONDS_MAX, State, await_descendants, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transport import Transport, quote
 from ._unseen_writes import Tables
@@ -678,7 +679,7 @@ class AsyncTransaction(BaseTransaction):
         self._incomplete -= 1
         if (scope := current.get()) is not None and scope.tx is self:
             await record_call(scope, "request", "the try of a registered branch")
-        return format_headers(self._make_call(registered["branch"], "try"))
+        return TryHeaders(format_headers(self._make_call(registered["branch"], "try")))
 
     async def lock(self, resource: str, *, shared: bool = False, wait: float = 0) -> int:
         """Hold a lock until the transaction ends, and return its fencing token.  FROZEN after `wait` seconds."""

@@ -142,11 +142,15 @@ class ListenerTest {
                 });
     }
 
-    @Test
-    void anIdThatIsNotTheClustersIsReported() throws Exception {
+    private static void forgetWarnings() throws ReflectiveOperationException {
         Field warned = Class.forName("assent.client.CallSites").getDeclaredField("WARNED");
         warned.setAccessible(true);
         ((Set<?>) warned.get(null)).clear();
+    }
+
+    @Test
+    void anIdThatIsNotTheClustersIsReported() throws Exception {
+        forgetWarnings();
         Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL));
         guard.createTable();
         for (String version : List.of("8", "4")) {
@@ -180,6 +184,18 @@ class ListenerTest {
         assertEquals(false, warns.apply(() -> guard.consumeMessage("worker-" + pid + "0", headers, idle)));
         assertEquals(pid >= 100, warns.apply(() -> guard.consumeMessage("worker-" + pid, headers, idle)));
         assertEquals(true, warns.apply(() -> guard.consumeMessage("worker-" + UUID.randomUUID(), headers, idle)));
+    }
+
+    @Test
+    void aTryWithoutItsHeadersIsReported() throws Exception {
+        forgetWarnings();
+        for (boolean reads : List.of(true, false)) {
+            Tcc tcc = Service.CLIENT.beginTcc(UUID.randomUUID().toString(), Duration.ofMinutes(1));
+            Map<String, String> headers = tcc.branch("seat", "", "", null);
+            headers.put("Authorization", "secret");
+            assertTrue(!reads || headers.get("Assent-Op").equals("try") && headers.containsKey("Authorization"));
+            assertEquals(reads ? 0 : 1, collectWarnings("assent.client", "This may be", tcc::close).size());
+        }
     }
 
     @Test

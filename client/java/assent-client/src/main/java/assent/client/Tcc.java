@@ -3,14 +3,14 @@ package assent.client;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.time.Duration;
 import java.util.Collections;
-import java.util.HashSet;
+import java.util.HashMap;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
-import java.util.Set;
 
 /** A TCC transaction whose tries the application makes. Closing it before a commit rolls it back. */
 public final class Tcc implements AutoCloseable {
-    private final Set<String> names = Collections.synchronizedSet(new HashSet<>());
+    private final Map<String, TryHeaders> tries = Collections.synchronizedMap(new HashMap<>());
     private final AssentClient client;
     private final String xid;
     private final String incarnation;
@@ -32,7 +32,7 @@ public final class Tcc implements AutoCloseable {
         Step.requireUrl("cancelUrl", cancelUrl);
         client.post("/transaction/branch", Json.object(
                 "xid", xid, "branch", name, "confirmUrl", confirmUrl, "cancelUrl", cancelUrl, "payload", payload));
-        if (!names.add(name)) {
+        if (tries.containsKey(name)) {
             CallSites.warnOnce("Tcc.branch() has got the same name twice, so the guard skips the second try. Give each piece of "
                     + "work a name of its own, and repeat a try with the headers that it had");
         }
@@ -44,7 +44,9 @@ public final class Tcc implements AutoCloseable {
         headers.put("Assent-Incarnation", incarnation);
         headers.put("Assent-Op", "try");
         headers.values().removeIf(String::isEmpty);
-        return headers;
+        TryHeaders result = new TryHeaders(headers);
+        tries.merge(name, result, (earlier, later) -> earlier.isRead ? earlier : later);
+        return result;
     }
 
     /**
@@ -70,6 +72,10 @@ public final class Tcc implements AutoCloseable {
     /** Decides to roll back and waits up to {@code wait} for the cancels. */
     public TransactionState rollback(Duration wait) {
         decided = true;
+        if (!List.copyOf(tries.values()).stream().allMatch(headers -> headers.isRead)) {
+            CallSites.warnOnce("the headers that Tcc.branch() returns were not used. If the try has run without them, a guarded "
+                    + "cancel finds no try and leaves its work. Make the try with those headers, through the guard");
+        }
         return client.postAndWait("/transaction/rollback", Map.of("xid", xid), wait);
     }
 

@@ -153,7 +153,8 @@ final class GlobalTransaction implements Transaction {
 
     void setIsolation(int level) {
         if (!completion.branches().isEmpty()) {
-            throw new IllegalStateException("the isolation level must be set before the first resource joins " + this);
+            throw new IllegalStateException("the isolation level must be set before the first resource joins " + this
+                    + ". In a joined request, the first @Transactional method that uses a database sets it for all");
         }
         isolation = level;
     }
