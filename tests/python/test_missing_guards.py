@@ -97,6 +97,23 @@ def test_a_repeated_call_that_writes_without_a_guard(caplog, attempt, report):
         app.test_client().post("/", headers={"Assent-Op": "action", "Assent-Attempt": attempt}).close()
 
 
+@pytest.mark.parametrize("op, report", [("try", "logged"), ("action", "")])
+def test_a_guarded_cancel_of_an_unguarded_try(connection, caplog, monkeypatch, op, report):
+    monkeypatch.setattr(_guard.HandlerScope, "has_unguarded_try", False)
+    app, engine = flask.Flask(__name__), sqlalchemy.create_engine("sqlite://")
+
+    @app.post("/")
+    def hold():
+        with engine.begin() as opened:
+            opened.exec_driver_sql("create table hold (amount int)")
+            opened.exec_driver_sql("insert into hold values (10)")
+        return ""
+
+    with expect_report(report, "enter the guard in the try too", caplog):
+        app.test_client().post("/", headers={"Assent-Op": op}).close()
+        assert get_status(UNSIGNED, connection, make_request("cancel", "order")) == 200
+
+
 @pytest.mark.parametrize("op, report", [("cancel", "logged"), ("confirm", "")])
 def test_an_undo_without_a_statement(connection, caplog, op, report):
     assert get_status(UNSIGNED, connection, make_request("try", "order")) == 200

@@ -212,6 +212,23 @@ def test_a_message_after_a_procedure_that_rolls_back_is_reported(run, mariadb, c
     run(test)
 
 
+@pytest.mark.parametrize("run", [stacks.Stack(stacks.Session, "psycopg", "postgresql")], ids=str, indirect=True)
+def test_a_session_that_tasks_share_is_reported(run, caplog):
+    async def send(sender, scope):
+        session = sqlalchemy.orm.scoped_session(lambda: sender.layer.handle, scope)
+        sender.outbox.send(session, sender.receiver.url, "paid")
+        session.rollback()
+
+    async def test(sender):
+        with stacks.expect_report("", "whose tasks share it", caplog):
+            await send(sender, None)  # without an event loop
+        for scope, report in (asyncio.current_task, ""), (None, "logged"):
+            with stacks.expect_report(report, "whose tasks share it", caplog):
+                asyncio.run(send(sender, scope))
+
+    run(test)
+
+
 def test_only_what_commits_is_delivered(run, receiver, node_url):
     async def test(sender):
         with pytest.raises(KeyError):

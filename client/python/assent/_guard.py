@@ -122,6 +122,10 @@ NO_TRY = (
     "the guard refuses a confirm, because no try has committed here, so its transaction cannot finish: roll back if a "
     "try fails, and enter the guard in the try too, on the same database"
 )
+UNGUARDED_TRY = (
+    "the guard skips a cancel, and a try of this service has written without the guard, so a rollback may leave that "
+    "work: enter the guard in the try too"
+)
 NO_SENDER = (
     "the guard reports that a message's transaction has not committed, but no message has been sent through this "
     "database: the handler of `query_url` must use that of the sender"
@@ -655,6 +659,8 @@ class AsyncGuard(BaseGuard):
                 compare_request(call, verdict, request.target)
                 if verdict == "EMPTY" and read_headers(request).get("action") == "SUCCESS":
                     warn_once(NO_ACTION.format(call.branch))
+                elif verdict == "EMPTY" and call.op == "cancel" and HandlerScope.has_unguarded_try:
+                    warn_once(UNGUARDED_TRY)
                 elif verdict == "NO_TRY":
                     warn_once(NO_TRY)
                 elif verdict == "ABORTED":

@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 from sqlalchemy import Connection, CursorResult, Engine, TextClause, event, exc, text, util
 from sqlalchemy.orm import Session, SessionTransaction
 
-from ._blocking import is_blocking, run
+from ._blocking import is_blocking, is_in_event_loop, run
 from ._database import list_classes, wrap_connection
 from ._errors import Error
 from ._local import enlisted
@@ -34,6 +34,10 @@ REUSED = "assent.outbox.reused"
 ONLY_MESSAGES = "assent_outbox_only"
 # In Connection.info, the statements of its transaction that have read with a lock.
 LOCKING_READS = "assent.outbox.locks"
+SHARED_SESSION = (
+    "send() has got a thread's scoped_session in an event loop, whose tasks share it.  Another request's rollback may "
+    "undo the writes that precede the message: give each request a session of its own"
+)
 NOT_COMMITTED = (
     "a session has ended without commit() after send(), so its messages are not delivered: "
     "send before the commit, or call rollback() to discard them"
@@ -191,4 +195,6 @@ async def open_session(handle: Any) -> SessionSender:
     is_async = session is not target
     if is_async == is_blocking.get():
         raise TypeError("a Session needs Outbox, and an AsyncSession needs AsyncOutbox")
+    if is_scoped and isinstance(handle.registry, util.ThreadLocalRegistry) and is_in_event_loop():
+        warn_once(SHARED_SESSION)
     return await call(is_async, lambda: SessionSender(session, session.connection()))

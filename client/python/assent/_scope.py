@@ -24,7 +24,7 @@ import threading
 import traceback
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, ClassVar, Literal, NamedTuple
 
 from ._blocking import is_blocking
 from ._errors import Error
@@ -444,7 +444,9 @@ class HandlerScope(Scope):
         "write in assent.outside() if the handler recognizes repetitions in another way"
     )
     is_open = False  # except in `watch_call()`
-    is_repeated = False
+    is_repeated = is_try = False
+    # One has written without the guard.  Only a guarded cancel shows that this is a mistake.
+    has_unguarded_try: ClassVar[bool] = False
 
     def __init__(self, outer: Scope | None) -> None:
         super().__init__(outer)
@@ -490,8 +492,10 @@ class HandlerScope(Scope):
 
     def close(self) -> None:
         super().close()
-        if self.is_repeated and self._early_write and not self._has_block:
-            warn_once(self.REPEATED.format(self._early_write))
+        if self._early_write and not self._has_block:
+            HandlerScope.has_unguarded_try |= self.is_try
+            if self.is_repeated:
+                warn_once(self.REPEATED.format(self._early_write))
 
 
 def get_handler_scope() -> HandlerScope | None:
@@ -530,22 +534,23 @@ def watch_call(scope: HandlerScope | None) -> Iterator[None]:
             scope.close()
 
 
-def watch_route(path: object, is_repeated: bool) -> contextlib.AbstractContextManager[None]:
+def watch_route(path: object, is_repeated: bool, is_try: bool) -> contextlib.AbstractContextManager[None]:
     if (scope := find_handler_scope(get_view(path))) is not None:
-        scope.is_repeated = is_repeated
+        scope.is_repeated, scope.is_try = is_repeated, is_try
     return watch_call(scope)
 
 
 def watch_wsgi_call(environ: Mapping[str, object]) -> contextlib.AbstractContextManager[None]:
     is_call = "HTTP_ASSENT_OP" in environ and "HTTP_ASSENT_TRANSACTION" not in environ
-    is_repeated = environ.get("HTTP_ASSENT_ATTEMPT", "0") != "0"
-    return watch_route(environ.get("PATH_INFO"), is_repeated) if is_call else watch_call(None)
+    is_repeated, is_try = environ.get("HTTP_ASSENT_ATTEMPT", "0") != "0", environ.get("HTTP_ASSENT_OP") == "try"
+    return watch_route(environ.get("PATH_INFO"), is_repeated, is_try) if is_call else watch_call(None)
 
 
 def watch_asgi_call(request: Mapping[str, Any]) -> contextlib.AbstractContextManager[None]:
     headers = dict(request["headers"])
     is_call = b"assent-op" in headers and b"assent-transaction" not in headers
-    return watch_route(request["path"], headers.get(b"assent-attempt", b"0") != b"0") if is_call else watch_call(None)
+    is_repeated, is_try = headers.get(b"assent-attempt", b"0") != b"0", headers.get(b"assent-op") == b"try"
+    return watch_route(request["path"], is_repeated, is_try) if is_call else watch_call(None)
 
 
 class Background(Scope):

@@ -151,7 +151,7 @@ class ParticipantTest {
 
         /** Warnings come once for each route. */
         @PostMapping({"/action/{way:before}/{id}", "/action/{way:after}/{id}", "/action/{way}/{id}", "/compensate/{way}/{id}",
-            "/try/{way}/{id}", "/confirm/{way}/{id}",
+            "/try/{way}/{id}", "/confirm/{way}/{id}", "/cancel/{way}/{id}",
             "/action/{way:functionBefore}/{id}", "/action/{way:functionAfter}/{id}"})
         String handle(@PathVariable("way") String way, @PathVariable("id") int id, HttpServletRequest request) throws Exception {
             Code function = () -> jdbc.queryForList("select add_one(?)", id);
@@ -350,6 +350,9 @@ class ParticipantTest {
             check(port, new Situation("loop", "action", "enters the guard again", 1, 1), false, warns);
             check(port, new Situation("static/isRun", "action", null, 1, 1), false, false);
             check(port, new Situation("static/isSuccess", "action", "has not returned RUN", 2, 2), false, warns);
+            check(port, new Situation("nothing", "cancel", null, 0, 0), false, false);
+            check(port, new Situation("unguarded", "try", null, 2, 2), false, false);
+            check(port, new Situation("nothing", "cancel", "writes without the guard", 0, 0), false, warns);
             URI unguarded = URI.create("http://127.0.0.1:" + port + "/action/unguarded/" + openAccount(POSTGRESQL));
             assertEquals(warns, collectWarnings("assent.spring", "This may be", () -> HTTP.send(HttpRequest.newBuilder(unguarded)
                     .headers("Assent-Op", "action", "Assent-Attempt", "1").POST(HttpRequest.BodyPublishers.noBody()).build(),

@@ -36,6 +36,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     private final GuardedWork guardedWork =
             new GuardedWork(doubts, reason -> new SeparateWrite(DoubtfulWork.LISTENER_WRITES, reason, Refusal.IF_LISTED, null));
     private volatile boolean hasGuardedHandler;
+    /** The route of a try that has written without the guard. Only a guarded cancel shows that this is a mistake. */
+    private volatile String unguardedTry;
 
     UnguardedWrites(AssentProperties properties, Consumer<SQLException> failTransaction) {
         properties.configure(doubts);
@@ -278,12 +280,19 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                 doubts.warn(DoubtfulWork.SHARED_GUARDS, Refusal.NEVER, "one request to " + name + " enters the guard again, and "
                         + "that effect is skipped as a repetition. Do all work of a call in one effect");
             }
+            if (unguardedTry != null && op.equals("cancel") && !entry.runs()) {
+                doubts.warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, "the guard skips the cancel at " + name + ", and the "
+                        + "try at " + unguardedTry + " writes without the guard, so a rollback may leave its work");
+            }
             hasRunEffect |= entry.runs();
             isSkipped = !hasRunEffect && !entry.isEffect();
         }
 
         private void checkMissingGuard() {
             hasEntered = true; // the filter checks the status again
+            if (hasWritten && op.equals("try")) {
+                unguardedTry = name;
+            }
             if (isRepeated && hasWritten) {
                 doubts.warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, "a repeated " + op + " at " + name + " has written "
                         + "without a guard, so its work may be applied twice. Use Guard.handle");
