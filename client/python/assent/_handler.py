@@ -228,6 +228,7 @@ class Handler:
                 self._reports.clear()
                 await self._conclude(None)
                 raise
+        self.final = None  # it refers to this handler, and a cycle would have to wait for the garbage collector
 
     def _classify(self, response: object) -> Result:
         self.status, body = self._describe(response)

@@ -136,11 +136,16 @@ class Scope:
         # For each connection, the open savepoints that these blocks have set.
         self.savepoints: dict[object, list[tuple[str, Span]]] = outer.savepoints if outer and outer.effects else {}
         self.tables: Tables | None = outer.tables if outer else None
-        self.block: Block | None = outer.block if outer else None  # the innermost, also in `outside()`
+        self._enclosing: Block | None = outer.block if outer else None
         self.refuses_all: bool = outer is not None and outer.refuses_all and not isinstance(outer, HandlerScope)
         self.failure = ""  # why the block cannot commit
         self.explanation = ""  # of an error that the application has got
         self._callbacks: dict[object, tuple[int, Callable[[], None]]] = {}
+
+    @property
+    def block(self) -> "Block | None":
+        """The innermost, also in `outside()`."""
+        return self if isinstance(self, Block) else self._enclosing
 
     def is_watching(self) -> bool:
         return False
@@ -199,7 +204,6 @@ class Block(Scope):
         self._outer = current.get()
         super().__init__(self._outer)
         self.tx, self.is_joined, self.is_strict = tx, is_joined, bool(is_strict) or is_joined
-        self.block = self
         self.refuses_all |= is_strict == "all"
         self.is_checked = False  # it is too late for a suspicion
         self.effects, self.markers = (*self.effects, []), (*self.markers, [])

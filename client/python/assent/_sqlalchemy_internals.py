@@ -24,6 +24,12 @@ def intercept_connect(transaction: SessionTransaction, connect: Callable[[Connec
     vars(transaction)["_connection_for_bind"] = lambda bind, options: connect(original, bind, options)
 
 
+@sqlalchemy.event.listens_for(Session, "after_transaction_end")
+def restore_connect(session: Session, transaction: SessionTransaction) -> None:
+    """The replacement forms a cycle, which would leave the session to the garbage collector."""
+    vars(transaction).pop("_connection_for_bind", None)
+
+
 def prepare_commit(transaction: SessionTransaction) -> None:
     """The first half of `Session.commit()`: `before_commit`, and flushes until nothing is left.
 
