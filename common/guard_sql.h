@@ -40,8 +40,12 @@
     "state smallint not null, token bigint not null, calls integer not null default 1, "                     \
     "create_time timestamp with time zone not null default now(), "                                          \
     "update_time timestamp with time zone not null default now(), primary key (xid, branch))"
-#define GUARD_SQL_POSTGRESQL_PUT(table)  GUARD_SQL_UPSERT(table, "$1", "$2", "$3", "$4")
-#define GUARD_SQL_POSTGRESQL_LOCK(table) GUARD_SQL_LOCK("state, token", table, "$1", "$2")
+/* A further column.  With an asynchronous commit, a crash would lose work that was reported as done. */
+#define GUARD_SQL_DURABLE                                                                                    \
+    ", case current_setting('synchronous_commit') when 'off' "                                               \
+    "then set_config('synchronous_commit', 'on', true) end"
+#define GUARD_SQL_POSTGRESQL_PUT(table)  GUARD_SQL_UPSERT(table, "$1", "$2", "$3", "$4") GUARD_SQL_DURABLE
+#define GUARD_SQL_POSTGRESQL_LOCK(table) GUARD_SQL_LOCK("state, token" GUARD_SQL_DURABLE, table, "$1", "$2")
 #define GUARD_SQL_POSTGRESQL_SET(table)  GUARD_SQL_UPDATE(table, "$3", "$4", "now()", "$1", "$2")
 
 /* ---- MariaDB and MySQL ---- */

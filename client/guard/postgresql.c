@@ -85,7 +85,8 @@ static int pq_insert(void *db, const struct assent_guard_barrier *row, bool *ins
     PGresult *answer = NULL;
     snprintf(sql, sizeof sql,
              "insert into %s (trans_type, gid, branch_id, op, barrier_id, reason) "
-             "values ($1, $2, $3, $4, $5, $6) on conflict (gid, branch_id, op, barrier_id) do nothing",
+             "values ($1, $2, $3, $4, $5, $6) on conflict (gid, branch_id, op, barrier_id) do nothing "
+             "returning 1" GUARD_SQL_DURABLE,
              row->table);
     int rc = run(db, sql, 6, values, &answer, result);
     if (rc == ASSENT_OK)

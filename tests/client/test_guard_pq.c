@@ -91,6 +91,28 @@ static void a_failed_transaction_is_not_entered(void **state)
     PQfinish(conn);
 }
 
+static int require_durable_commit(void *conn, struct assent_guard_result *result)
+{
+    (void)result;
+    return number_pq(conn, "select (current_setting('synchronous_commit') = 'on')::int") == 1 ? ASSENT_OK
+                                                                                              : ASSENT_IO;
+}
+
+static void the_commit_is_not_asynchronous(void **state)
+{
+    (void)state;
+    struct assent_guard_call call;
+    struct assent_guard_result result;
+    PGconn *conn = connect_pq();
+    assert_int_equal(create_pq(conn, NULL, NULL, &result), ASSENT_OK);
+    assert_int_equal(assent_guard_call_init(&call, "tcc", "durable", "01", "try"), ASSENT_OK);
+    exec_pq(conn, "set synchronous_commit = off");
+    assert_int_equal(run_pq(conn, &call, require_durable_commit, conn, &result), ASSENT_OK);
+    assert_int_equal(result.verdict, ASSENT_GUARD_RUN);
+    assert_int_equal(require_durable_commit(conn, &result), ASSENT_IO);
+    PQfinish(conn);
+}
+
 int main(void)
 {
     const struct guard_sql pq = {
@@ -110,7 +132,8 @@ int main(void)
         .xa_rollback = "rollback prepared 'guard'",
     };
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_killed_session_is_unreachable),
-                                       cmocka_unit_test(a_failed_transaction_is_not_entered)};
+                                       cmocka_unit_test(a_failed_transaction_is_not_entered),
+                                       cmocka_unit_test(the_commit_is_not_asynchronous)};
     guard_server_start(&server, GUARD_SERVER_POSTGRESQL);
     int failures = guard_sql_run(&pq);
     failures += cmocka_run_group_tests(tests, NULL, NULL);

@@ -341,6 +341,20 @@ def test_a_new_guard_row_locks_no_gap(mariadb):
     assert mariadb.run("select count(*) from paged where state = 1")[0][0] == 600
 
 
+@pytest.mark.parametrize("incarnation", ["", "0000000000000100"])
+@pytest.mark.parametrize("setting, expected", [("off", "on"), ("local", "local")])
+def test_the_commit_is_not_asynchronous(postgresql, incarnation, setting, expected):
+    with contextlib.closing(postgresql.connect()) as connection:
+        connection.execute(f"set synchronous_commit = {setting}")
+        connection.commit()
+        for last in "confirm", "cancel":
+            xid = secrets.token_hex(8)
+            for op in "try", last:
+                with UNSIGNED.enter(connection, make_request(op, xid, incarnation=incarnation)) as call:
+                    assert call.first and connection.execute("show synchronous_commit").fetchone()[0] == expected
+        assert connection.execute("show synchronous_commit").fetchone()[0] == setting
+
+
 def test_a_write_in_a_with_clause_is_a_change(postgresql, caplog):
     postgresql.run(f"insert into account values ('{(account := secrets.token_hex(8))}', 0)")
     update = f"update account set balance = balance + 1 where id = '{account}' returning 1"

@@ -8,7 +8,9 @@ export const CREATE = `create table if not exists assent_branch (
     update_time timestamp with time zone not null default now(),
     primary key (xid, branch))`;
 const PUT = `insert into assent_branch as b (xid, branch, state, token) values ($1, $2, $3, $4)
-    on conflict (xid, branch) do update set calls = b.calls + 1 returning state, token, calls`;
+    on conflict (xid, branch) do update set calls = b.calls + 1 returning state, token, calls,
+    case current_setting('synchronous_commit') when 'off'
+    then set_config('synchronous_commit', 'on', true) end`;
 const SET = `update assent_branch set state = $3, token = $4, update_time = now()
     where xid = $1 and branch = $2`;
 

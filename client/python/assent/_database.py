@@ -99,6 +99,7 @@ class Database:
         "insert into {table} as b (xid, branch, state, token) values (?, ?, ?, ?) "
         "on conflict (xid, branch) do update set calls = b.calls + 1 returning state, token, calls"
     )
+    DURABLE: ClassVar[str] = ""  # a further column, which makes the commit wait for the disk
     COUNTS_ROWS: ClassVar[bool] = False
     row_count = 0  # of the library's last statement, if the class counts rows
     HAS_SETTINGS: ClassVar[bool] = False  # which a rollback to a savepoint restores
@@ -156,6 +157,14 @@ class Database:
             getattr(holder, name, None) for holder, name in zip(holders, ("dbname", "database", "db"), strict=True)
         )
         return name.decode() if isinstance(name := next(filter(None, names), ""), bytes) else name
+
+    def get_session(self) -> int:
+        """The server's number for it, or 0.  Nothing is sent, so a pooler's number may stand in its place."""
+        with contextlib.suppress(Exception):  # the connection is closed
+            if method := getattr(self.connection, "get_server_pid", getattr(self.connection, "thread_id", None)):
+                return int(method())
+            return int(self.connection.info.backend_pid)
+        return 0
 
     def watch_deadline(self) -> None:
         """Call it after `begin()`, unless `mark()` follows."""
@@ -374,6 +383,12 @@ class PostgreSql(Database):
         "calls integer not null default 1, create_time timestamp with time zone not null default now(), "
         "update_time timestamp with time zone not null default now(), primary key (xid, branch))"
     )
+    # With an asynchronous commit, a crash of the server would lose work that has been reported as done.
+    DURABLE = (
+        ", case pg_catalog.current_setting('synchronous_commit') when 'off' "
+        "then pg_catalog.set_config('synchronous_commit', 'on', true) end"
+    )
+    UPSERT = Database.UPSERT + DURABLE
     NOW = "now()"
     KINDS = ("postgresql",)
     HAS_SETTINGS = True

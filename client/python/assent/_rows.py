@@ -27,14 +27,16 @@ VERDICTS = {
 }
 
 # Saves a round trip on PostgreSQL.  The drivers spend time on each parameter and each column of the result.
-UPSERT_BOTH = (
-    f"with scoped as ({Database.UPSERT.replace('?, ?)', f'{SHARED}, ?)')}, branch), plain as ("
-    + Database.UPSERT.replace(
-        "values (?, ?, ?, ?)", f"select ?, branch, {{state}}, {CLAIMED} from scoped where state in {SHARED, UNBOUND}"
-    )
-    + ") select pg_catalog.concat_ws(' ', s.state, s.token, s.calls, p.state, p.token, p.calls) "
-    "from scoped s left join plain p on true"
-)
+UPSERT_BOTH = f"""with scoped as (
+    insert into {{table}} as b (xid, branch, state, token) values (?, ?, {SHARED}, ?)
+    on conflict (xid, branch) do update set calls = b.calls + 1 returning state, token, calls, branch
+    {PostgreSql.DURABLE}
+), plain as (
+    insert into {{table}} as b (xid, branch, state, token)
+    select ?, branch, {{state}}, {CLAIMED} from scoped where state in {SHARED, UNBOUND}
+    on conflict (xid, branch) do update set calls = b.calls + 1 returning state, token, calls
+) select pg_catalog.concat_ws(' ', s.state, s.token, s.calls, p.state, p.token, p.calls)
+from scoped s left join plain p on true"""
 
 # The row whose token identifies a database with steps.  Its state is 0, which nothing prunes.
 IDENTITY_KEY = "assent-steps", "database"
@@ -142,9 +144,11 @@ class Rows:
     async def _replace_state(self, key: str, old: int, new: int) -> bool:
         """In one round trip.  False: the row does not have the state `old`."""
         database = self._database
+        durable = database.DURABLE if old == TRIED else ""  # no other statement has preceded it
+        returning = f" returning state{durable}" if durable or not database.COUNTS_ROWS else ""
         sql = (
             f"update {self._table} set state = {new:d}, update_time = {database.NOW} "
-            f"where xid = ? and branch = ? and state = {old:d}{'' if database.COUNTS_ROWS else ' returning state'}"
+            f"where xid = ? and branch = ? and state = {old:d}{returning}"
         )
         found = await database.execute(sql, key, self._call.branch)
         if is_replaced := found is not None or database.row_count == 1:
@@ -212,11 +216,12 @@ class Rows:
             return None
         found = found or await self._select(key)
         assert found is not None
-        state, token, calls = found
+        state, token, calls = found[:3]
         return Row(state, token) if calls != 1 else None
 
     async def _select(self, key: str) -> tuple[int, ...] | None:
-        sql = f"select state, token, calls from {self._table} where xid = ? and branch = ?{self._database.FOR_UPDATE}"
+        columns = f"state, token, calls{self._database.DURABLE}"
+        sql = f"select {columns} from {self._table} where xid = ? and branch = ?{self._database.FOR_UPDATE}"
         return await self._database.execute(sql, key, self._call.branch)
 
     async def _update(self, key: str, row: Row) -> None:

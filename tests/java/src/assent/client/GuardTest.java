@@ -74,6 +74,26 @@ class GuardTest {
         replayVectors(url, true);
     }
 
+    @Test
+    void theCommitIsNotAsynchronous() throws Exception {
+        databases();
+        SingleConnectionDataSource source = new SingleConnectionDataSource(World.POSTGRESQL, "assent", World.PASSWORD, true);
+        JdbcTemplate sql = new JdbcTemplate(source);
+        sql.execute("set synchronous_commit = off");
+        source.getConnection().setAutoCommit(false);
+        for (String xid : List.of("scoped", "plain", "plain with a token")) {
+            for (String op : List.of("try", "confirm")) {
+                Call call = new Call("", "durable " + xid, "", "b", op, xid.equals("plain") ? 0 : 9);
+                String key = xid.equals("scoped") ? call.scopedKey() : null;
+                assertEquals("off", sql.queryForObject("show synchronous_commit", String.class));
+                assertEquals(Guard.Verdict.RUN, new GuardRows(source.getConnection(), call, key, 0).enter());
+                assertEquals("on", sql.queryForObject("show synchronous_commit", String.class), xid + " " + op);
+                source.getConnection().commit();
+            }
+        }
+        source.destroy();
+    }
+
     private static void replayVectors(String url, boolean encloses) throws Exception {
         SingleConnectionDataSource source = new SingleConnectionDataSource(url, "assent", World.PASSWORD, true);
         source.setAutoCommit(false);

@@ -26,11 +26,15 @@ final class GuardRows {
     /** Only the statement that creates a row leaves {@code calls} at 1. */
     private static final String OR_LOCK =
             "on conflict (xid, branch) do update set calls = assent_branch.calls + 1 returning state, token, calls";
+    /** With an asynchronous commit, a crash of PostgreSQL would lose work that has been reported as done. It is never null. */
+    private static final String DURABLE = "case pg_catalog.current_setting('synchronous_commit') when 'off' "
+            + "then pg_catalog.set_config('synchronous_commit', 'on', true) else '' end";
     /** PostgreSQL: the scoped row, and then the plain row unless the scoped one holds the state. */
     private static final String INSERT_BOTH = "with scoped as (" + INSERT + OR_LOCK + "), plain as (insert into assent_branch "
             + "(state, token, xid, branch) select ?, ?, ?, ? from scoped where state in (" + SHARED + ", " + UNBOUND + ") "
-            + OR_LOCK + ") select * from scoped left join plain on true";
-    private static final String AND_LOCK = " and pg_advisory_xact_lock(hashtext('assent confirms'), hashtext(xid))::text = ''";
+            + OR_LOCK + ") select *, " + DURABLE + " from scoped left join plain on true";
+    private static final String AND_LOCK = " and pg_advisory_xact_lock(hashtext('assent confirms'), hashtext(xid))::text = ''"
+            + " and " + DURABLE + " is not null";
     private static final Set<String> PRODUCTS = Set.of("PostgreSQL", "MariaDB", "MySQL");
 
     /** {@code found} is false if the row did not exist before this call. {@code next} was read with it, or is null. */
@@ -237,7 +241,7 @@ final class GuardRows {
 
     private Row insertOrLock(String key, int state, long token) throws SQLException {
         if (postgresql) {
-            return execute(INSERT + OR_LOCK, state, token, key, call.branch());
+            return execute(INSERT + OR_LOCK + ", " + DURABLE, state, token, key, call.branch());
         }
         // To read a new row that begins a page would also lock the gap before it.
         return run(PreparedStatement::getUpdateCount, UPSERT, state, token, key, call.branch()) == 1
@@ -245,8 +249,8 @@ final class GuardRows {
     }
 
     private Row select(String key, String calls) throws SQLException {
-        return execute("select state, token, " + calls + " from assent_branch where xid = ? and branch = ? for update",
-                key, call.branch());
+        return execute("select state, token, " + calls + (postgresql ? ", " + DURABLE : "")
+                + " from assent_branch where xid = ? and branch = ? for update", key, call.branch());
     }
 
     private void update(String key, int state, long token) throws SQLException {
