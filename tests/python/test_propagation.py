@@ -588,6 +588,13 @@ def test_an_outbox_message_follows_the_callers_decision(caller, service, client)
     assert (received, caller.read_balances()) == ([b"1"], (75, 125))
 
 
+def test_a_read_only_branch_fails_with_the_cause(client, postgresql, resources):
+    with contextlib.closing(postgresql.connect()) as connection, pytest.raises(Exception, match="cannot be read-only"):
+        with client.transaction() as tx:
+            tx.join("postgresql", connection)
+            connection.execute("set transaction read only")
+
+
 def test_a_block_may_end_in_another_thread(client):
     """As that of a synchronous dependency of FastAPI does."""
     block = client.transaction()
@@ -677,6 +684,18 @@ def test_a_second_request_for_a_row_fails_with_the_cause(caller):
     with pytest.raises(assent.Error, match="lock at .* an earlier request of the same transaction"):
         with caller.debit(timeout_ms=600_000):
             assert [caller.credit().status_code for _ in range(2)] == [200, 500]
+    caller.check_rollback()
+
+
+@for_services(*KINDS)
+def test_a_request_for_a_row_of_its_caller_fails_with_the_cause(caller, service, client):
+    with contextlib.closing(service.server.connect()) as own:
+        with pytest.raises(assent.Error, match="lock at .* one of its callers"), caller.debit(timeout_ms=600_000) as tx:
+            with client.transaction(parent=tx.xid, timeout_ms=600_000) as inner:
+                inner.join(service.server.name, own)
+                servers.execute(own, f"update account set balance = 0 where id = '{caller.account}'")
+                with client.transaction(parent=inner.xid, timeout_ms=600_000):
+                    assert caller.credit().status_code == 500
     caller.check_rollback()
 
 

@@ -38,7 +38,7 @@ import assent
 import assent.django
 import assent.fastapi
 import assent.testing
-from assent import _database, _transaction
+from assent import _database, _lock_waits, _transaction
 from assent._blocking import run
 
 KINDS = ["fastapi-psycopg-postgresql", "fastapi-asyncpg-postgresql", "fastapi-pymysql-mariadb", "fastapi-aiomysql-mariadb",
@@ -505,8 +505,39 @@ def test_a_step_is_not_part_of_the_callers_branch(shop, client, resources):
     assert shop.server.balance(other) == 0
 
 
+@for_kinds(["wsgi-psycopg-postgresql", "asgi-mysqlclient-mariadb"])
+def test_a_step_that_waits_for_its_own_transaction_fails_with_the_cause(shop, client, resources):
+    with pytest.raises(django.db.OperationalError, match="its caller holds"), client.transaction(timeout_ms=600_000) as tx:
+        tx.join(shop.server.name, "steps")
+        finish(shop.add(None, 1))
+        shop.saga(10, account=shop.account)
+    shop.check(tx, "ROLLED_BACK", 100)
+
+
+@for_kinds(["fastapi-psycopg-postgresql", "fastapi-asyncpg-postgresql", "fastapi-aiomysql-mariadb"])
+def test_a_step_that_waits_for_an_enclosing_step_fails_with_the_cause(shop, client):
+    shop.inside["saga"] = lambda _: shop.call(shop.tcc, 1)
+    with pytest.raises(assent.Error, match="its caller holds"), client.transaction(timeout_ms=600_000) as tx:
+        assert shop.send((shop.saga, 10)).status_code == 500
+    shop.check(tx, "ROLLED_BACK", 100)
+
+
 @for_kinds(["wsgi-psycopg-postgresql"])
-def test_a_step_that_waits_for_its_own_transaction_ends_at_the_deadline(shop, client, resources):
+def test_a_step_may_wait_for_another_transaction(shop, client, resources, monkeypatch):
+    polls, original = threading.Semaphore(0), _lock_waits.Watch._end_wait
+    monkeypatch.setattr(_lock_waits.Watch, "_end_wait", lambda *arguments: (original(*arguments), polls.release()))
+    with contextlib.closing(shop.server.connect()) as holder, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        servers.execute(holder, f"update account set balance = balance + 1 where id = '{shop.account}'")
+        pool.submit(lambda: ([polls.acquire(timeout=120) for _ in range(2)], holder.commit()))
+        with client.transaction(timeout_ms=600_000) as tx:
+            tx.join("postgresql", "steps")
+            shop.saga(10, account=shop.account)
+    shop.check(tx, "COMMITTED", 111)
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+def test_a_wait_of_a_step_ends_at_the_deadline(shop, client, resources, monkeypatch):
+    monkeypatch.setattr(_lock_waits, "FIRST_PAUSE_SECONDS", 600)
     with pytest.raises(django.db.OperationalError, match="that its transaction has locked"), client.transaction() as tx:
         tx.join("postgresql", "steps")
         finish(shop.add(None, 1))

@@ -2,7 +2,8 @@
 
 That request is prepared, and keeps its locks until the caller commits, which waits for this request.  Neither the
 database nor the cluster sees the complete cycle.  While a request is slow, it is therefore watched from a second
-connection, but only if the cluster knows a prepared relative.
+connection, but only if the cluster knows a prepared relative, or one of its callers is a block of this process.
+A step likewise waits in vain for the transaction or step that has called it.
 
 A synchronous session in an async handler closes a similar cycle: it stops the event loop, which the request that holds
 the lock needs in order to respond.
@@ -13,15 +14,19 @@ import base64
 import contextlib
 import functools
 import threading
-from collections.abc import AsyncIterator, Iterator
-from typing import Any
+import weakref
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from typing import TYPE_CHECKING, Any
 
 from ._blocking import is_blocking, run
-from ._database import PostgreSql
+from ._database import Database, PostgreSql
 from ._foreign import query, read_error_code
 from ._local import Local
 from ._scope import Scope, current, log, outside
 from ._transport import Transport, quote
+
+if TYPE_CHECKING:
+    from ._transaction import BaseTransaction
 
 FIRST_PAUSE_SECONDS = 0.2
 PAUSE_SECONDS_MAX = 2.0
@@ -31,11 +36,21 @@ DEADLOCK = (
     "deadlock: the request waits for a lock at {} that an earlier request of the same transaction holds until the "
     "commit; change a row in one request only"
 )
+HELD_BY_CALLER = (
+    "deadlock: the request waits for a lock at {} that one of its callers holds until the commit; change a row in one "
+    "request only"
+)
+HELD_FOR_STEP = (
+    "deadlock: a step waits for a lock that its caller holds; a step runs in its own database transaction, so its "
+    "caller must not lock or change the same rows"
+)
 BLOCKED_LOOP = (
     "deadlock: a synchronous session waits for a lock at {} in an async handler, and so stops the request that holds "
     "the lock; declare the handler with def, or use an AsyncSession"
 )
 
+# By xid, the transactions of this process that have joined a database.
+branch_owners: "weakref.WeakValueDictionary[str, BaseTransaction]" = weakref.WeakValueDictionary()
 # The requests with synchronous engines whose responses an event loop has yet to send.
 unanswered: "dict[LockWatch, asyncio.AbstractEventLoop]" = {}
 # By thread of an event loop: the joined request whose synchronous statement it is running.
@@ -60,6 +75,9 @@ class PostgreSqlWaiter:
         }
         holders = query(connection, self.HOLDERS.format(self.session))
         return any(pid in sessions or any(name in gid for name in names) for pid, gid in holders)
+
+    def is_held_by(self, connection: Any, sessions: set[int]) -> bool:
+        return self.is_blocked(connection, set(), sessions - {self.session})
 
     def cancel(self, connection: Any) -> None:
         # Only the role that has logged in may do it.
@@ -113,26 +131,102 @@ class MySqlWaiter:
         self._holders, self._suspects = holders, prepared & self._suspects if is_same_wait else prepared
         return False
 
+    def is_held_by(self, connection: Any, sessions: set[int]) -> bool:
+        """Only if the server says so, because the statement may as well be waiting for another transaction."""
+        return bool(sessions.intersection(self._list_holders(connection).values()))
+
     def cancel(self, connection: Any) -> None:
         query(connection, f"kill query {self.session}")
 
 
-class LockWatch:
-    def __init__(self, transport: Transport, xid: str, scope: Scope) -> None:
-        self._transport = transport
-        self._xid = xid
-        self._root = ""
+Waiter = PostgreSqlWaiter | MySqlWaiter
+
+
+class Watch:
+    """Examines the connections of a block for as long as it runs."""
+
+    def __init__(self, scope: Scope) -> None:
         self._scope = scope
-        self._branches: list[tuple[str, Local, PostgreSqlWaiter | MySqlWaiter]] = []
-        self._gtrids: dict[str, set[str]] = {}  # by xid
+        self._branches: list[tuple[str, Local, Waiter]] = []
         self._has_ended = threading.Event()
-        self._loop_thread = 0
 
     async def add(self, resource: str, local: Local) -> None:
         kind = PostgreSqlWaiter if isinstance(local.database, PostgreSql) else MySqlWaiter
         row = await local.database.execute(kind.SESSION, 0)
         assert row is not None
         self._branches.append((resource, local, kind(int(row[0]))))
+
+    async def _poll(self) -> None:
+        raise NotImplementedError
+
+    def _end_wait(self, cause: str, waiter: Waiter, is_blocked: Callable[[Any], bool], connection: Any) -> None:
+        if is_blocked(connection) and not self._has_ended.is_set():
+            self._scope.fail(cause)
+            log.warning("%s", cause)  # the application only sees a cancelled statement
+            waiter.cancel(connection)
+
+    async def _check_holders(self, cause: str, local: Local, waiter: Waiter, holders: Iterable[Database]) -> None:
+        if sessions := {holder.get_session() for holder in holders} - {0}:
+            is_held = functools.partial(waiter.is_held_by, sessions=sessions)
+            await local.run_aside(functools.partial(self._end_wait, cause, waiter, is_held))
+
+    async def _watch(self) -> None:
+        current.set(None)  # its outside() is no declaration of the handler
+        pause = FIRST_PAUSE_SECONDS
+        while not (self._has_ended.wait(pause) if is_blocking.get() else await asyncio.sleep(pause, False)):
+            pause = min(1.5 * pause, PAUSE_SECONDS_MAX)
+            try:
+                with outside(independent=True):
+                    await self._poll()
+            except Exception as error:  # the wait then ends at the deadline
+                log.debug("cannot examine a wait for a lock: %s", error)
+
+    @contextlib.asynccontextmanager
+    async def start(self) -> AsyncIterator[None]:
+        """A context for the application's code."""
+        task = None
+        if is_blocking.get():
+            threading.Thread(target=lambda: run(self._watch()), name="assent-lock-waits", daemon=True).start()
+        else:
+            task = asyncio.create_task(self._watch())
+        try:
+            yield
+        finally:
+            self._has_ended.set()
+            if task is not None:
+                task.cancel()
+
+
+class StepWatch(Watch):
+    def __init__(self, scope: Scope, holders: list[Database]) -> None:
+        super().__init__(scope)
+        self._holders = holders
+
+    async def _poll(self) -> None:
+        for _, local, waiter in self._branches:
+            await self._check_holders(HELD_FOR_STEP, local, waiter, self._holders)
+
+
+async def watch_step(stack: contextlib.AsyncExitStack, scope: Scope, local: Local, outer: list[Database]) -> None:
+    """Until `stack` ends.  `outer` has the connections whose transactions end only after the step."""
+    own = local.database
+    holders = [one for one in outer if one.KINDS == own.KINDS and one.get_name() == own.get_name()]
+    if holders and own.KINDS and local.has_framework:
+        await (watch := StepWatch(scope, holders)).add("", local)
+        await stack.enter_async_context(watch.start())
+
+
+class LockWatch(Watch):
+    """That of a joined request."""
+
+    def __init__(self, transport: Transport, xid: str, scope: Scope) -> None:
+        super().__init__(scope)
+        self._transport = transport
+        self._xid = xid
+        self._root = ""
+        self._parents: dict[str, str] = {}  # by xid
+        self._gtrids: dict[str, set[str]] = {}  # the same
+        self._loop_thread = 0
 
     async def _fetch_tree(self, xid: str) -> dict[str, Any]:
         return await self._transport.request("GET", f"transaction/{quote(xid)}/tree", {})
@@ -141,6 +235,7 @@ class LockWatch:
         """Return the global parts of the prepared ids of the requests that have voted."""
         self._root = self._root or (await self._fetch_tree(self._xid))["root"]
         tree = await self._fetch_tree(self._root)
+        self._parents = {node["xid"]: node.get("parent", "") for node in tree["nodes"]}
         for xid in {node["xid"] for node in tree["nodes"] if node["status"] == "PREPARING"} - set(self._gtrids):
             branches = (await self._transport.request("GET", f"transaction/{quote(xid)}", {}))["branches"]
             self._gtrids[xid] = {one["preparedId"].rpartition(":")[0] for one in branches if "preparedId" in one}
@@ -164,51 +259,21 @@ class LockWatch:
         others = (other for other, loop in requests.items() if other is not self and loop is requests[self])
         return [(one, waiter.session) for other in others for name, one, waiter in other._branches if name == resource]
 
+    def _list_callers(self, resource: str) -> Iterator[Database]:
+        """Their branches, if they are in this process."""
+        xid = self._xid
+        while xid := self._parents.get(xid, ""):
+            if (tx := branch_owners.get(xid)) is not None and tx._is_open:
+                yield from (local.database for _, name, local in tx._members if name == resource)
+
     async def _poll(self) -> None:
         relatives = await self._fetch_relatives()
         for resource, local, waiter in self._branches:
+            await self._check_holders(HELD_BY_CALLER.format(resource), local, waiter, self._list_callers(resource))
             stopped = self._list_stopped(resource)
             if relatives or stopped:
                 gtrids = {other.database.prepared_id.rpartition(":")[0] for other, _ in stopped}
                 cause = (BLOCKED_LOOP if stopped else DEADLOCK).format(resource)
                 sessions = {session for _, session in stopped}
-                await local.run_aside(functools.partial(self._end_wait, cause, waiter, relatives | gtrids, sessions))
-
-    def _end_wait(
-        self,
-        cause: str,
-        waiter: PostgreSqlWaiter | MySqlWaiter,
-        relatives: set[str],
-        sessions: set[int],
-        connection: Any,
-    ) -> None:
-        if waiter.is_blocked(connection, relatives, sessions) and not self._has_ended.is_set():
-            self._scope.fail(cause)
-            log.warning("%s", cause)  # the handler only sees a cancelled statement
-            waiter.cancel(connection)
-
-    async def _watch(self) -> None:
-        current.set(None)  # its outside() is no declaration of the handler
-        pause = FIRST_PAUSE_SECONDS
-        while not (self._has_ended.wait(pause) if is_blocking.get() else await asyncio.sleep(pause, False)):
-            pause = min(1.5 * pause, PAUSE_SECONDS_MAX)
-            try:
-                with outside(independent=True):
-                    await self._poll()
-            except Exception as error:  # the wait then ends at the deadline
-                log.debug("cannot examine the lock waits of %r: %s", self._xid, error)
-
-    @contextlib.asynccontextmanager
-    async def start(self) -> AsyncIterator[None]:
-        """A context for the handler."""
-        task = None
-        if is_blocking.get():
-            threading.Thread(target=lambda: run(self._watch()), name="assent-lock-waits", daemon=True).start()
-        else:
-            task = asyncio.create_task(self._watch())
-        try:
-            yield
-        finally:
-            self._has_ended.set()
-            if task is not None:
-                task.cancel()
+                is_blocked = functools.partial(waiter.is_blocked, relatives=relatives | gtrids, sessions=sessions)
+                await local.run_aside(functools.partial(self._end_wait, cause, waiter, is_blocked))

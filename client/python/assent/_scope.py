@@ -31,6 +31,7 @@ from ._errors import Error
 
 if TYPE_CHECKING:
     from ._call import Call
+    from ._database import Database
     from ._overwrites import RowKey
     from ._savepoints import Effect, Markers, Span
     from ._transaction import BaseTransaction
@@ -135,6 +136,7 @@ class Scope:
         self.markers: tuple[list[Markers], ...] = outer.markers if outer else ()
         # For each connection, the open savepoints that these blocks have set.
         self.savepoints: dict[object, list[tuple[str, Span]]] = outer.savepoints if outer and outer.effects else {}
+        self.step_databases: tuple[Database, ...] = outer.step_databases if outer else ()  # of the running steps
         self.tables: Tables | None = outer.tables if outer else None
         self._enclosing: Block | None = outer.block if outer else None
         self.refuses_all: bool = outer is not None and outer.refuses_all and not isinstance(outer, HandlerScope)
@@ -538,23 +540,22 @@ def watch_call(scope: HandlerScope | None) -> Iterator[None]:
             scope.close()
 
 
-def watch_route(path: object, is_repeated: bool, is_try: bool) -> contextlib.AbstractContextManager[None]:
+def watch_route(path: object, get_header: Callable[[str], object]) -> contextlib.AbstractContextManager[None]:
+    """`get_header` takes the part of a name that follows "assent-"."""
+    if (op := get_header("op")) is None or get_header("transaction") is not None:
+        return watch_call(None)
     if (scope := find_handler_scope(get_view(path))) is not None:
-        scope.is_repeated, scope.is_try = is_repeated, is_try
+        scope.is_repeated, scope.is_try = get_header("attempt") not in (None, "0", b"0"), op in ("try", b"try")
     return watch_call(scope)
 
 
 def watch_wsgi_call(environ: Mapping[str, object]) -> contextlib.AbstractContextManager[None]:
-    is_call = "HTTP_ASSENT_OP" in environ and "HTTP_ASSENT_TRANSACTION" not in environ
-    is_repeated, is_try = environ.get("HTTP_ASSENT_ATTEMPT", "0") != "0", environ.get("HTTP_ASSENT_OP") == "try"
-    return watch_route(environ.get("PATH_INFO"), is_repeated, is_try) if is_call else watch_call(None)
+    return watch_route(environ.get("PATH_INFO"), lambda name: environ.get(f"HTTP_ASSENT_{name.upper()}"))
 
 
 def watch_asgi_call(request: Mapping[str, Any]) -> contextlib.AbstractContextManager[None]:
     headers = dict(request["headers"])
-    is_call = b"assent-op" in headers and b"assent-transaction" not in headers
-    is_repeated, is_try = headers.get(b"assent-attempt", b"0") != b"0", headers.get(b"assent-op") == b"try"
-    return watch_route(request["path"], is_repeated, is_try) if is_call else watch_call(None)
+    return watch_route(request["path"], lambda name: headers.get(f"assent-{name}".encode()))
 
 
 class Background(Scope):

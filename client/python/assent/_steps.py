@@ -24,6 +24,7 @@ from ._declaration import MARK, RESULT, Declaration, Function, check_name
 from ._errors import Error, Refused
 from ._guard import REFUSALS, GuardedBlock, run_transaction
 from ._local import Local, is_connector, open_local
+from ._lock_waits import HELD_FOR_STEP, watch_step
 from ._missed_rows import MissedRows
 from ._overwrites import Overwrites, RepeatableOverwrites, StaleRows
 from ._propagation import Key, read_keys
@@ -412,6 +413,7 @@ class Steps:
             execution._payload["identity"] = identity
             execution._payload |= await local.read_schemas()
             step_scope.step = await tx._register_step(execution)
+            step_scope.step_databases = (*scope.step_databases, local.database)
             return make_plain(step_scope.step)
 
         async def keep_result() -> None:
@@ -420,6 +422,7 @@ class Steps:
             await record_tables(declaration, step_scope.step or UNREGISTERED, work.local, self._table)
             if declaration.keeps_result:
                 execution.kept = {"value": declaration.store_result(work.result)}
+            await watches.aclose()  # after the flush
             await tx._finish_step(execution)
             step_scope.runs_hooks = True
 
@@ -429,7 +432,7 @@ class Steps:
             await record_call(scope, "step", f"the step {declaration.name}")
             execution = Execution(self, declaration, bind_arguments(declaration, args, options))
             await tx._start_step(execution)
-            async with open_handle(declaration.database) as handle:
+            async with open_handle(declaration.database) as handle, contextlib.AsyncExitStack() as watches:
                 execution._payload["database"] = name_database(declaration.database, handle)
                 with enter_scope(step_scope := StepScope(scope, UNREGISTERED)):
                     async with self._guard(
@@ -437,6 +440,8 @@ class Steps:
                     ) as work:
                         if work.verdict == "RUN":
                             work.local.parent = step_scope.step
+                            outer = [*tx._list_databases(), *scope.step_databases]
+                            await watch_step(watches, tx._scope, work.local, outer)
                             with watch_arguments(declaration, execution._arguments):
                                 yield work
                             execution.check_outcome(work.result)
@@ -447,7 +452,9 @@ class Steps:
                 check_missed_rows(declaration, "function", work.local)
         except BaseException as error:
             failure = f"the step {declaration.name} has failed with {describe_failure(error)}"
-            if tx._get_remaining_ms() == 1 and isinstance(error, Exception):
+            if tx._scope.failure == HELD_FOR_STEP and not isinstance(error, Error):
+                error.add_note(HELD_FOR_STEP)
+            elif tx._get_remaining_ms() == 1 and isinstance(error, Exception):
                 failure += f" {LATE}"
                 error.add_note(f"the step {declaration.name} has failed {LATE}")
             tx._fail(failure)

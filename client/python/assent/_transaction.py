@@ -22,12 +22,13 @@ from . import _json
 from ._blocking import is_blocking, is_in_event_loop, make_blocking, run, shield, sleep
 from ._call import Call, format_headers
 from ._commit_order import CommitOrder
-from ._database import NO_COMMIT
+from ._database import NO_COMMIT, Database
 from ._error_responses import RAISED_SUCCESS, find_outcome, read_status
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown
 from ._foreign import read_error_code
 from ._handler import current_handler
 from ._local import Local, is_connector, open_local
+from ._lock_waits import branch_owners
 from ._psycopg_hooks import check_hidden_cursors
 from ._resource import check_access, check_kind
 from ._rows import Rows
@@ -58,6 +59,7 @@ if TYPE_CHECKING:
 Mode = Literal["XA", "AT", "TCC"]
 
 UNDEFINED_OBJECT = "42704"
+READ_ONLY = "25006", 1792
 EARLY_READ = (
     "lock() follows a read at {}, whose snapshot hides what the lock's previous holder commits: take the lock first, "
     "or read with SELECT FOR UPDATE"
@@ -220,6 +222,11 @@ class BaseTransaction:
     def _expect_child(self, child: object, absence: str) -> None:
         self._expect_vote(child, absence)
         self._has_children = True
+
+    def _list_databases(self) -> list[Database]:
+        """The connections that it and the blocks around it have joined."""
+        outer = self._outer._list_databases() if self._outer is not None else []
+        return [member.local.database for member in self._members] + outer
 
     @staticmethod
     def _draw_step_branch() -> str:
@@ -392,14 +399,24 @@ class BaseTransaction:
             if local.missed and self._has_work():
                 local.report_missed_rows()
         self._committers = [self._members[index] for index in self._commit_order.arrange(is_nested)]
-        for branch, _, local in self._committers if self._mode == "AT" else self._members:
+        for branch, resource, local in self._committers if self._mode == "AT" else self._members:
             if self._mode == "AT":
                 await local.check_at()  # again, if another task has used the connection meanwhile
                 await local.commit()
-            elif await Rows(local.database, self._guard_table, self._make_call(branch, "prepare")).write_evidence():
-                await local.prepare()
             else:
-                raise Error("TXN_DECIDED", f"the cluster has rolled back {self.xid}, for example at its timeout")
+                await self._write_evidence(branch, resource, local)
+                await local.prepare()
+
+    async def _write_evidence(self, branch: str, resource: str, local: Local) -> None:
+        rows = Rows(local.database, self._guard_table, self._make_call(branch, "prepare"))
+        try:
+            is_written = await rows.write_evidence()
+        except Exception as error:
+            if read_error_code(error) in READ_ONLY:
+                error.add_note(f"a branch writes a guard row, so {resource} cannot be read-only: do not join it")
+            raise
+        if not is_written:
+            raise Error("TXN_DECIDED", f"the cluster has rolled back {self.xid}, for example at its timeout")
 
     async def _commit(self, wait: float, is_nested: bool) -> None:
         try:
@@ -655,6 +672,7 @@ class AsyncTransaction(BaseTransaction):
             await local.release()
             raise
         self._members.append(Member(registered["branch"], resource, local))
+        branch_owners[self.xid] = self
         locks = self._commit_order.add_branch(resource, not local.database.HAS_SETTINGS, local.has_snapshot())
         await check_kind(self._transport, resource, local.database)
         with outside():  # the framework's record of a branch ends with a rollback, which undoes nothing

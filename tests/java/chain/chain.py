@@ -272,11 +272,18 @@ def check_required(chain):
 
 
 def check_locks(chain):
-    """A wait for an earlier request fails at once.  A wait for another transaction lasts until its end or the timeout."""
+    """A wait for an earlier request or a caller fails at once.  One for another transaction lasts until its end or timeout."""
     for offset in 2, 3:
         transfer = chain.create_transfer()
         outcome = chain.run(transfer, to="last/add", accounts=[transfer.id + offset] * 2, timeout=40)
         assert "a lock that an earlier request of the same transaction holds" in outcome, outcome
+        chain.await_end()
+        assert chain.read_changes(transfer) == [UNCHANGED]
+
+        transfer = chain.create_transfer()
+        back = f"{chain.proxies['last']}/last/add?id={transfer.id}&account={transfer.id + offset}"
+        outcome = chain.run(transfer, to="last/add", accounts=[f"{transfer.id + offset}&then={urllib.parse.quote(back)}"])
+        assert outcome != "committed" and "one of its callers holds" in (chain.servers.folder / "last.log").read_text(), outcome
         chain.await_end()
         assert chain.read_changes(transfer) == [UNCHANGED]
 

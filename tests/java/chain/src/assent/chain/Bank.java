@@ -180,9 +180,12 @@ public class Bank {
 
         /** Even accounts are in PostgreSQL. */
         @PostMapping("/*/add")
-        void add(int account) {
+        void add(int account, URI then) {
             new JdbcTemplate(account % 2 == 0 ? context.getBean(DataSource.class) : mariadb)
                     .update("update account set balance = balance + 1 where id = ?", account);
+            if (then != null) {
+                call("builder", then);
+            }
         }
 
         @PostMapping("/*/lookup")

@@ -10,18 +10,23 @@ import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.Base64;
+import java.util.HashMap;
 import java.util.HashSet;
+import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import javax.sql.XAConnection;
 import javax.sql.XADataSource;
 
 /**
  * Detects a deadlock that no database can see: a statement waits for a lock of a branch that an earlier request of the same
- * transaction has prepared, and that branch ends only after the statement; or a step waits for a lock of the transaction that
- * it has suspended. Each instance watches one statement.
+ * transaction has prepared, and that branch ends only after the statement; or it waits for a lock of a caller in this process,
+ * such as the transaction that a step has suspended. Each instance watches one statement.
  */
 final class LockWatch implements AutoCloseable {
     private static final Duration FIRST_POLL = Duration.ofMillis(250);
@@ -115,18 +120,38 @@ final class LockWatch implements AutoCloseable {
 
     /** Returns its cause, or null. */
     private String findDeadlock() throws SQLException {
-        if (!suspended.isEmpty() && listBlockers(lease.isPostgresql() ? POSTGRESQL_SESSIONS
-                : composeInnodbQuery("trx_mysql_thread_id")).stream().map(Long::valueOf).anyMatch(suspended::contains)) {
+        if (isBlockedBy(suspended)) {
             return isStep ? "a step needs a lock that its caller holds. A step runs in its own database transaction, so its "
                     + "caller must not lock or change the same rows" : "a method with REQUIRES_NEW needs a lock that its joined "
                     + "request holds until the end, even after the method that took it. Change that row in one of them only";
         }
-        return !isBlockedByRelative() ? null : "a statement needs a lock that an earlier request of the same transaction holds "
-                + "until the end. Change a row in one request only";
+        if (xid == null) {
+            return null;
+        }
+        JsonNode tree = fetchTree(xid);
+        String root = tree.path("root").asText(xid);
+        JsonNode nodes = (root.equals(xid) ? tree : fetchTree(root)).path("nodes");
+        String holder = isBlockedBy(listCallers(nodes)) ? "one of its callers"
+                : isBlockedByRelative(listRelatives(nodes)) ? "an earlier request of the same transaction" : null;
+        return holder == null ? null
+                : "a statement needs a lock that " + holder + " holds until the end. Change a row in one request only";
     }
 
-    private boolean isBlockedByRelative() throws SQLException {
-        Set<String> relatives = xid == null ? Set.of() : listRelatives();
+    private boolean isBlockedBy(Set<Long> sessions) throws SQLException {
+        return !sessions.isEmpty() && listBlockers(lease.isPostgresql() ? POSTGRESQL_SESSIONS
+                : composeInnodbQuery("trx_mysql_thread_id")).stream().map(Long::valueOf).anyMatch(sessions::contains);
+    }
+
+    /** The sessions that the enclosing transactions have in this process, as when a service calls its caller back. */
+    private Set<Long> listCallers(JsonNode nodes) {
+        Map<String, String> parents = new HashMap<>();
+        nodes.forEach(node -> parents.put(node.path("xid").asText(), node.path("parent").asText()));
+        Set<String> callers = Stream.iterate(xid, Objects::nonNull, parents::get).collect(Collectors.toSet());
+        return lease.resource().leases.stream().filter(other -> other != lease && callers.contains(other.xid()))
+                .map(Pool.Lease::serverId).filter(id -> id != 0 && id != lease.serverId()).collect(Collectors.toSet());
+    }
+
+    private boolean isBlockedByRelative(Set<String> relatives) throws SQLException {
         if (relatives.isEmpty()) {
             return false;
         }
@@ -150,11 +175,9 @@ final class LockWatch implements AutoCloseable {
     }
 
     /** The prepared ids of the branches with which other requests of the outermost transaction have voted. */
-    private Set<String> listRelatives() {
-        JsonNode tree = fetchTree(xid);
-        String root = tree.path("root").asText(xid);
+    private Set<String> listRelatives(JsonNode nodes) {
         Set<String> ids = new HashSet<>();
-        for (JsonNode node : (root.equals(xid) ? tree : fetchTree(root)).path("nodes")) {
+        for (JsonNode node : nodes) {
             if (node.path("status").asText().equals("PREPARING")) {
                 client.get("/transaction/" + BranchId.encode(node.path("xid").asText())).path("branches")
                         .forEach(branch -> ids.add(branch.path("preparedId").asText()));

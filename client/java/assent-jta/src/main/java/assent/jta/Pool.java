@@ -161,6 +161,7 @@ final class Pool {
             borrowed.close(); // an enlisted connection stays out of the pool
             handler.transactionCheckCallback(() -> jta.currentTransaction() == transaction);
             session.join(this);
+            resource.leases.add(this);
             branch = transaction.enlist(resource, handler.getXaResource(), this);
             savepoints = new Savepoints(session, transaction.completion.xid(), branch.id.bqual());
             if (isolation != null && session.isPostgresql()) {
@@ -338,6 +339,10 @@ final class Pool {
                 request.recordDeadlock(transaction.deadlock());
             }
             interrupt();
+        }
+
+        String xid() {
+            return transaction.completion.xid();
         }
 
         /** The number by which the server's lists of locks name this session. */
@@ -570,6 +575,7 @@ final class Pool {
                 return;
             }
             released = true;
+            resource.leases.remove(this);
             if (!reusable) {
                 discard(handler);
             }

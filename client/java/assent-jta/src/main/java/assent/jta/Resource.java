@@ -26,6 +26,8 @@ final class Resource {
 
     /** What {@link TableWatch} has learned, by table. */
     final Map<String, List<Pattern>> primaryKeys = new ConcurrentHashMap<>();
+    /** Those that are in use. */
+    final Set<Pool.Lease> leases = ConcurrentHashMap.newKeySet();
     private final AssentClient client;
     private final String name;
     private final Connector connector;
