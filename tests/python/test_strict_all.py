@@ -172,6 +172,21 @@ def test_a_success_without_a_write_on_a_required_path(caller, service, settings,
         assert caller.http.post("/hook").status_code == 400
 
 
+@for_services("fastapi-psycopg", "fastapi-pymysql")
+def test_a_write_beside_a_reading_session_is_a_change(caller, service, monkeypatch, caplog):
+    def write(_):
+        with sqlalchemy.orm.Session(service.engine) as reader:
+            reader.execute(sqlalchemy.text(READ.format(caller.account)))
+            with sqlalchemy.orm.Session(service.engine) as writer, writer.begin():
+                writer.execute(sqlalchemy.text(UPDATE.format(caller.account)))
+
+    service.then = write
+    monkeypatch.setattr(_propagation.RequiredPaths, "match", lambda *_: True)
+    with expect_report("", "has changed no row", caplog), caller.client.transaction(wait=90):
+        caller.http.post("/hook")
+    assert caller.read_balances() == (100, 101)
+
+
 @pytest.mark.parametrize("stack", [stacks.Stack(stacks.Django, stacks.DJANGO_POSTGRESQL, "postgresql"),
                                    stacks.Stack(stacks.Connection, "psycopg", "postgresql")], ids=str)
 def test_a_commit_after_a_caught_error_in_one_of_two_databases(client, bank, stack, caplog):

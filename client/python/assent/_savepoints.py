@@ -80,9 +80,18 @@ class Span:
     def __init__(self, effects: list[Effect], name: str, start: int | None = None) -> None:
         self._effects, self._name = effects, name
         self._start = len(effects) if start is None else start
+        self._restarts: dict[int, int] = {}  # by the id of a connection
+
+    def _list_all(self) -> list[Effect]:
+        numbered = enumerate(self._effects[self._start :], self._start)
+        return [effect for index, effect in numbered if index >= self._restarts.get(id(effect.connection), 0)]
 
     def list_effects(self, connection: object) -> list[Effect]:
-        return [effect for effect in self._effects[self._start :] if effect.connection is connection]
+        return [effect for effect in self._list_all() if effect.connection is connection]
+
+    def restart(self, connection: object) -> None:
+        """What has been done on that connection so far is no longer part of it."""
+        self._restarts[id(connection)] = len(self._effects)
 
     def undo(self, connection: object) -> None:
         for effect in self.list_effects(connection):
@@ -90,7 +99,7 @@ class Span:
 
     def abandon(self) -> None:
         """The application expects that none of the effects stay."""
-        for effect in self._effects[self._start :]:
+        for effect in self._list_all():
             effect.savepoint = effect.savepoint or self._name
 
     def roll_back(self, connection: object) -> None:

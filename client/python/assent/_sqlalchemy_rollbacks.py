@@ -145,8 +145,7 @@ class SessionWatch:
         """Its savepoint moves behind the work of another session, which its rollback then does not undo."""
         renew_savepoint(connection)
         self.earlier_writes[connection] = count_writes(connection)
-        for effect in self.span.list_effects(connection):
-            effect.kind = "statement"
+        self.span.restart(connection)
 
     def note_connection_rollback(self, connection: Connection) -> None:
         if not self.is_open or connection.invalidated:
