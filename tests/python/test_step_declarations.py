@@ -1,5 +1,6 @@
 """What a step refuses at its declaration, at the service's start and before it runs, and what a deployment may change."""
 import asyncio
+import collections
 import contextlib
 import contextvars
 import dataclasses
@@ -22,6 +23,7 @@ import pydantic
 import pytest
 import sqlalchemy
 import stacks
+from django.utils.datastructures import MultiValueDict
 from processes import until
 from sqlalchemy import orm
 from test_frameworks import serve_asgi
@@ -133,6 +135,12 @@ def test_an_attribute_of_a_dataclass_that_is_not_a_field_causes_a_warning(caplog
     assert cart.total == 20 and _values.store(cart, [Cart]) == {"price": 20} and "Cart" not in caplog.text
     cart.discount = 10
     assert _values.store(cart, [Cart]) == {"price": 20} and "Cart.discount is not a field" in caplog.text
+
+
+def test_a_dictionary_with_lookups_of_its_own_causes_a_warning(caplog):
+    assert _values.store(collections.OrderedDict(a=1), [dict]) == {"a": 1} and "lookups" not in caplog.text
+    for given in collections.Counter(a=1), MultiValueDict({"a": [2, 1]}):
+        assert _values.store(given, [dict]) == {"a": 1} and f"{type(given).__name__} as a plain dict" in caplog.text
 
 
 class Order(pydantic.BaseModel):

@@ -62,8 +62,9 @@ def read_status(error: BaseException) -> int | None:
     if isinstance(error, Refused):
         return error.status
     if any(base.__name__ == "HTTPException" for base in type(error).__mro__):
-        own = getattr(error, "status_code", None) or getattr(error, "code", None)
-        return own or getattr(getattr(error, "response", None), "status_code", 500)  # as from abort(redirect())
+        response = getattr(error, "response", None)  # as from abort(redirect())
+        found = getattr(error, "status_code", 0), getattr(error, "code", 0), getattr(response, "status_code", 0)
+        return next((status for status in found if isinstance(status, int) and status), 500)
     return None
 
 

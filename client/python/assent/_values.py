@@ -192,6 +192,9 @@ def is_same(given: Any, loaded: Any) -> bool:
     if isinstance(given, str) and type(loaded) is str and not isinstance(given, enum.Enum):
         return given == loaded
     if isinstance(given, collections.abc.Mapping) and isinstance(loaded, dict):
+        has_own_lookup = isinstance(given, dict) and type(given).__getitem__ is not dict.__getitem__
+        if has_own_lookup or hasattr(given, "__missing__"):
+            warn_once(f"a step's callback gets a {type(given).__name__} as a plain dict, without its own lookups")
         return given.keys() == loaded.keys() and all(is_same(given[key], loaded[key]) for key in given)
     if isinstance(given, list | tuple) and isinstance(loaded, list | tuple):
         is_same_kind = type(given) is type(loaded) or not hasattr(given, "_fields")

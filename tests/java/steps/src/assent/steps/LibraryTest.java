@@ -8,6 +8,7 @@ import static assent.steps.Service.readBalance;
 import static assent.steps.Shop.store;
 import static assent.steps.StepsTest.assertRefused;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
@@ -20,6 +21,7 @@ import assent.client.Guard;
 import assent.client.Step;
 import assent.client.Tcc;
 import assent.jta.DoubtfulWork;
+import assent.spring.steps.Comparison;
 import assent.spring.steps.SagaStep;
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
@@ -257,6 +259,7 @@ class LibraryTest {
     @SuppressWarnings("serial")
     static class Basket extends ArrayList<String> {
         int rebate;
+        Basket root = this;
     }
 
     static class Quote {
@@ -791,6 +794,27 @@ class LibraryTest {
                     s.run(true, () -> steps.passRow(store(write), Collections.unmodifiableMap(row)))).toString()
                     .contains("ignores the case"));
         }
+    }
+
+    @Test
+    @SuppressWarnings("serial")
+    void theLostLookupOfAMapIsReported() {
+        Map<String, String> withDefault = new HashMap<>() {
+            @Override
+            public String get(Object key) {
+                return getOrDefault(key, "0");
+            }
+        };
+        for (Map<String, String> row : List.of(new HashMap<String, String>() { }, withDefault)) {
+            assertEquals(row == withDefault, StepsTest.collectWarnings("assent.spring", "This may be",
+                    () -> s.run(true, () -> steps.passRow(store(write), row))).toString().contains("own lookups"));
+        }
+    }
+
+    @Test
+    void aStringBuilderIsComparedByItsText() {
+        assertTrue(Comparison.isSame(new StringBuilder("a"), new StringBuilder("a")));
+        assertFalse(Comparison.isSame(new StringBuilder("a"), new StringBuilder("b")));
     }
 
     @Test

@@ -66,10 +66,14 @@ final class OutboxJson implements Function<Object, String> {
         } catch (IllegalArgumentException e) {
             return writeInstead(payload, e);
         }
+        String released;
         try {
-            return choose(payload, own, Payload.writeJson(payload));
+            released = Payload.writeJson(payload);
         } catch (IllegalArgumentException e) { // it needs a serializer of the application
             return own;
+        }
+        try {
+            return choose(payload, own, released);
         } catch (JsonProcessingException e) {
             return writeInstead(payload, new IllegalArgumentException("the payload's JSON is malformed", e));
         }
@@ -96,13 +100,22 @@ final class OutboxJson implements Function<Object, String> {
             report(payload, "hides a value that version 0.3 of assent has published; its JSON is sent");
             return own;
         }
-        if (countValues(READER.readTree(writeOwn(payload))) < countValues(ownTree)) { // an iterator can be read only once
+        if (countValues(ownTree) > countValues(releasedTree) && isConsumed(payload, ownTree)) {
             return own;
         }
         if (!ownTree.equals(releasedTree)) {
             report(payload, "writes other JSON than version 0.3 of assent, whose JSON is still sent");
         }
         return released;
+    }
+
+    /** An iterator or stream can be read only once, so the second JSON lacks its elements. */
+    private boolean isConsumed(Object payload, JsonNode first) throws JsonProcessingException {
+        try {
+            return countValues(READER.readTree(writeOwn(payload))) < countValues(first);
+        } catch (IllegalArgumentException e) {
+            return true;
+        }
     }
 
     /** Without those that a mapper may omit as empty or default. */

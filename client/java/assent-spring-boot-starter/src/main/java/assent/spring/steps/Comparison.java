@@ -55,10 +55,13 @@ public final class Comparison {
         } else if (ignoresCase(value) && !ignoresCase(copy)) {
             visitor.accept(new Loss("that its map or set ignores the case of keys, as a row of JdbcTemplate does, so a lookup in "
                     + "a callback may miss. Pass a record or a plain map"));
+        } else if (losesSubclass(value, copy)) {
+            visitor.accept(new Loss("its class " + value.getClass().getName() + ", whose own lookups its callbacks do not "
+                    + "get. Declare that class, or pass a plain collection or map"));
         } else if (losesOrder(value, copy)) {
             visitor.accept(new Loss("the order of a map or set. Declare it as Map, Set or its own class"));
         }
-        if (losesFields(value, copy)) {
+        if (value != copy && losesFields(value, copy)) {
             visitor.accept(new Loss("the fields of a class that is a collection or map. Pass a record that contains one"));
         }
         if (value instanceof Properties all && all.stringPropertyNames().stream().anyMatch(name -> !all.containsKey(name))) {
@@ -74,7 +77,7 @@ public final class Comparison {
                     .filter(Objects::nonNull).findFirst().orElse(null);
         } else if (value instanceof Collection<?> elements && copy instanceof Collection<?> others) {
             return compareElements(elements, others);
-        } else if (value instanceof JsonNode) {
+        } else if (value instanceof JsonNode || value instanceof StringBuilder || value instanceof StringBuffer) {
             return value.toString().equals(copy.toString()) ? null : " changes";
         } else if (value.getClass() != copy.getClass()) {
             return " changes from " + value.getClass().getName() + " to " + copy.getClass().getName();
@@ -106,10 +109,26 @@ public final class Comparison {
                 && !new ArrayList<>(set).equals(new ArrayList<>(other));
     }
 
+    /** A class that changes the lookups of a complete collection, such as a map with a default value. */
+    private static boolean losesSubclass(Object value, Object copy) {
+        Class<?> type = value instanceof Collection || value instanceof Map ? value.getClass() : Object.class;
+        return copy != null && type != copy.getClass() && !isPlatformClass(type) && isPlatformClass(type.getSuperclass())
+                && !Modifier.isAbstract(type.getSuperclass().getModifiers()) && type.getSuperclass() != Object.class
+                && (value instanceof Map ? Stream.of("get", "getOrDefault", "containsKey") : Stream.of("get", "contains"))
+                        .anyMatch(name -> Arrays.stream(type.getDeclaredMethods()).anyMatch(own -> own.getName().equals(name)));
+    }
+
     /** Jackson writes only the elements. */
-    private static boolean losesFields(Object value, Object copy) {
+    private boolean losesFields(Object value, Object copy) {
         return (value instanceof Collection || value instanceof Map) && copy != null && value.getClass() == copy.getClass()
-                && !isPlatformClass(value.getClass()) && new Comparison(ignored -> { }).compareFields(value, copy) != null;
+                && !isPlatformClass(value.getClass()) && open.get(value) != copy && mute().compareFields(value, copy) != null;
+    }
+
+    /** A comparison that reports nothing, and still knows which pairs are open. */
+    private Comparison mute() {
+        Comparison muted = new Comparison(ignored -> { });
+        muted.open.putAll(open);
+        return muted;
     }
 
     private static Object findComparator(Object value) {
@@ -162,7 +181,8 @@ public final class Comparison {
     private String compareField(Field field, Object value, Object copy) {
         if (!Modifier.isTransient(field.getModifiers())) {
             return findDifference(value, copy);
-        } else if (isData(value) && !isSame(value, copy) && !field.getName().toLowerCase(Locale.ROOT).contains("hash")) {
+        } else if (isData(value) && mute().findDifference(value, copy) != null
+                && !field.getName().toLowerCase(Locale.ROOT).contains("hash")) {
             visitor.accept(new Loss("the value of its transient field " + field.getName() + ", which its callbacks do not get"));
         }
         return null;
