@@ -178,6 +178,22 @@ def test_a_message_beside_an_increment_of_no_row_is_reported(run, caplog):
 
 
 @pytest.mark.parametrize("run", [stack for stack in STACKS if stack.server == "mariadb"], ids=str, indirect=True)
+def test_a_message_after_a_failed_bulk_insert_is_reported(run, mariadb, caplog):
+    async def test(sender):
+        mariadb.run("create or replace table card (id int primary key)")
+        for checks, report in (0, "logged"), (1, ""):
+            with stacks.expect_report(report, "unique_checks", caplog):
+                async with sender.begin():
+                    await sender.layer.execute(f"set unique_checks = {checks}, foreign_key_checks = {checks}")
+                    with pytest.raises(Exception, match=r"1062|1180"):
+                        await sender.layer.execute("insert into card values (1), (1)")
+                    await sender.send("paid")
+        assert await sender.list_outcomes() == ["COMMITTED"] * 2
+
+    run(test)
+
+
+@pytest.mark.parametrize("run", [stack for stack in STACKS if stack.server == "mariadb"], ids=str, indirect=True)
 def test_a_message_after_a_caught_deadlock_is_reported(run, caplog):
     async def test(sender):
         for code, report in (1213, "logged"), (1205, ""), (1020, "logged"), (1062, ""):

@@ -595,6 +595,17 @@ def test_a_read_only_branch_fails_with_the_cause(client, postgresql, resources):
             connection.execute("set transaction read only")
 
 
+def test_a_failed_bulk_insert_in_a_branch_is_reported(client, mariadb, resources, caplog):
+    mariadb.run("create or replace table card (id int primary key)")
+    for checks, report in (1, ""), (0, "logged"):
+        with contextlib.closing(mariadb.connect()) as connection, stacks.expect_report(report, "unique_checks", caplog):
+            with client.transaction() as tx:
+                tx.join("mariadb", connection)
+                servers.execute(connection, f"set unique_checks = {checks}, foreign_key_checks = {checks}")
+                with pytest.raises(Exception, match=r"1062|1180"):
+                    servers.execute(connection, "insert into card values (1), (1)")
+
+
 def test_a_block_may_end_in_another_thread(client):
     """As that of a synchronous dependency of FastAPI does."""
     block = client.transaction()

@@ -30,6 +30,7 @@ from ._psycopg_hooks import (
     install_psycopg_hooks,
     observers,
 )
+from ._scope import warn_once
 from ._sql_text import strip_values
 
 Row = tuple[Any, ...]
@@ -43,6 +44,15 @@ ER_WARNING_NOT_COMPLETE_ROLLBACK = 1196
 ER_SP_DOES_NOT_EXIST = 1305
 ER_XAER_RMFAIL = 1399
 ER_PROCACCESS_DENIED_ERROR = 1370
+DUPLICATE_ERRORS = (1062,), (1180,)  # of one row, and of several in a bulk insert
+# MariaDB then loads an empty table without an undo record for each row.  The transaction keeps its savepoints.
+MAY_INSERT_IN_BULK = (
+    "select 1 from dual where not (@@unique_checks or @@foreign_key_checks) and locate('MariaDB', version())"
+)
+FAILED_IN_BULK = (
+    "an insert has failed while unique_checks and foreign_key_checks are off.  If its table was empty, MariaDB has "
+    "undone all earlier writes, but the transaction can still commit: let that error pass"
+)
 INVALID_SCHEMA_NAME = "3F000"
 NOT_ENROLLED = "AT mode is not installed in this database: enrol its tables first (assentctl at enrol)"
 ENDED = "the local transaction failed or ended inside the block: a caught SQL error, commit, rollback or close"
@@ -781,6 +791,8 @@ class MySql(Database):
         except Exception as error:  # the same for COMMIT, DDL and ROLLBACK, also that of a procedure
             self.is_rollback_only |= error.args[:1] == (ER_XAER_RMFAIL,)
             self._note_result(0)
+            if error.args[:1] in DUPLICATE_ERRORS and await self.execute(MAY_INSERT_IN_BULK):
+                warn_once(FAILED_IN_BULK)
             raise
         self._note_result(self.connection.affected_rows())
         return result

@@ -1,10 +1,14 @@
 """Finds the updates of a transaction that have failed or matched no row, although its other work commits."""
 
+import contextlib
 import dataclasses
+import inspect
 import re
 import sys
+from typing import Any
 
-from ._foreign import read_error_code
+from ._database import DUPLICATE_ERRORS, MAY_INSERT_IN_BULK
+from ._foreign import query, read_error_code
 from ._scope import warn_once
 from ._unseen_writes import INCREMENT, WRITE
 
@@ -59,6 +63,7 @@ class OutsideTransaction:
     missed: MissedRows = dataclasses.field(default_factory=MissedRows)
     may_have_ended: bool = False  # it has called a procedure, or run DDL
     is_aborted: bool = False  # an error has rolled back its earlier statements
+    has_failed_in_bulk: bool = False  # which may have done so
     has_message: bool = False  # on MariaDB or MySQL
 
 
@@ -75,11 +80,23 @@ def forget_transaction(driver: object) -> None:
     transactions.pop(id(driver), None)
 
 
+def is_inserting_in_bulk(driver: Any) -> bool:
+    """SQLAlchemy reports the error of an asynchronous driver in a greenlet, which can await it."""
+    with contextlib.suppress(Exception):
+        if not inspect.iscoroutinefunction(driver.query):
+            return bool(query(driver, MAY_INSERT_IN_BULK))
+        return bool(sys.modules["sqlalchemy"].util.await_only(driver.query(MAY_INSERT_IN_BULK)))
+    return False
+
+
 def note_outside_result(driver: object, sql: object, has_written: bool | None) -> None:
     if not isinstance(sql, str):
         return
-    if has_written is None and (error := sys.exception()) and read_error_code(error) in MYSQL_ABORTED:
-        get_outside_transaction(driver).is_aborted = True
+    if has_written is None and (error := sys.exception()):
+        if (code := read_error_code(error)) in MYSQL_ABORTED:
+            get_outside_transaction(driver).is_aborted = True
+        elif (code,) in DUPLICATE_ERRORS and is_inserting_in_bulk(driver):
+            get_outside_transaction(driver).has_failed_in_bulk = True
     verb, known = LEADING.sub("", sql[:1000], 1)[:32].lower(), transactions.get(id(driver))
     is_committing = COMMITTING.match(verb)
     if known and known.has_message and is_committing:

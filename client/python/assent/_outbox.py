@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from ._blocking import is_blocking, make_blocking, run
 from ._call import Call
-from ._database import Database, MySql, PostgreSql, list_classes
+from ._database import FAILED_IN_BULK, Database, MySql, PostgreSql, list_classes
 from ._errors import Error, OutcomeUnknown
 from ._local import enlisted
 from ._missed_rows import MissedRows, get_outside_transaction
@@ -83,6 +83,8 @@ class Pending:
             known = get_outside_transaction(self.database.connection)
             if known.is_aborted:
                 warn_once(ABORTED)
+            if known.has_failed_in_bulk:
+                warn_once(FAILED_IN_BULK)
             tables, known.missed = known.missed.list_tables(), MissedRows()
             for table in tables:
                 if (scope := current.get()) is None or not scope.is_deliberate:

@@ -75,6 +75,12 @@ class GuardTest {
     }
 
     @Test
+    void theNamesOfHeadersMayBeInLowerCase() throws Exception {
+        Map<String, String> headers = Map.of("assent-xid", "lower", "assent-branch", "b", "assent-op", "try");
+        assertEquals(200, Guard.unsigned(World.plain(databases().get(0))).handle("POST", "/", headers::get, null, NOTHING));
+    }
+
+    @Test
     void theCommitIsNotAsynchronous() throws Exception {
         databases();
         SingleConnectionDataSource source = new SingleConnectionDataSource(World.POSTGRESQL, "assent", World.PASSWORD, true);

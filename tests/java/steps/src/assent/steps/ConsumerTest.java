@@ -313,6 +313,11 @@ class ConsumerTest {
                 consumer.consume(createId(), credit, NOTHING);
                 consumer.consumeBatch(credit, NOTHING, credit);
             });
+            for (boolean isRetry : List.of(false, true)) {
+                String id = createId();
+                assertEquals(isRetry, collectWarnings("assent.spring", "This may be", () -> deliver(() -> consumer.consumeInOwn(
+                        List.of(id, isRetry ? id : new String(id)), NOTHING, credit))).toString().contains("finds its own row"));
+            }
         }
 
         void checkOutsideWrites() {
@@ -378,6 +383,16 @@ class ConsumerTest {
                 consumer.consume(createId(), credit, NOTHING);
                 assertThrows(ArithmeticException.class, () -> consumer.consumeAndFail("drop table if exists missing"));
             })).toString().contains("consumeAndFail has gone on after a procedure or DDL"));
+            for (int checks : database.equals(MARIADB) ? List.of(1, 0) : List.<Integer>of()) {
+                consumer.run("create or replace table card (id int primary key)");
+                assertEquals(checks == 0, collectWarnings("assent.spring", "This may be", () -> deliver(() -> {
+                    consumer.consume(createId(), credit, NOTHING);
+                    deliverInOwn(createId(), () -> {
+                        credit.run();
+                        StepsTest.failInsert(consumer::run, checks);
+                    }, NOTHING);
+                })).toString().contains("unique_checks"));
+            }
             String failure = database.equals(POSTGRESQL) ? "select missing"
                     : "signal sqlstate '40001' set mysql_errno = " + (refuses ? 1213 : 1020); // as after a deadlock or conflict
             expectReport("has caught an SQL error", () -> {

@@ -49,6 +49,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Consumer;
 import java.util.logging.Level;
 import java.util.logging.Logger;
 import java.util.stream.IntStream;
@@ -625,9 +626,20 @@ class StepsTest {
         } else {
             assertRefused("caught an SQL error", () -> s.run(true, () -> s.stock.runScripted(account,
                     store(() -> assertRefused("missing", () -> s.jdbc().update("delete from missing"))), 0)));
+            for (int checks : List.of(1, 0)) {
+                Service.connect(s.database).execute("create or replace table card (id int primary key)");
+                LateCommitChecks.assertWarns(s, checks == 0 ? "unique_checks" : null,
+                        () -> s.run(true, () -> failInsert(s.jdbc()::execute, checks)));
+            }
         }
         Service.await("the rows match", () -> readBalance(s.database, account) == (isPostgresql ? -1 : 0));
         assertEquals(List.of(), s.jdbc().queryForList("select * from account where id = ?", fresh));
+    }
+
+    static void failInsert(Consumer<String> sql, int checks) {
+        sql.accept("set unique_checks = " + checks + ", foreign_key_checks = " + checks);
+        assertThrows(RuntimeException.class, () -> sql.accept("insert into card values (1), (1)"));
+        sql.accept("set unique_checks = 1, foreign_key_checks = 1");
     }
 
     @TestFactory

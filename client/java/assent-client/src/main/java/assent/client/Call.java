@@ -53,7 +53,8 @@ public final class Call {
             throw new IllegalArgumentException("Assent-Token: expected a decimal number");
         }
         if (!OPERATIONS.contains(raw.apply("Assent-Op"))) {
-            throw new IllegalArgumentException("Assent-Op: expected one of " + OPERATIONS);
+            throw new IllegalArgumentException("Assent-Op: " + (raw.apply("Assent-Op").isEmpty() ? "it is missing; " : "")
+                    + "expected one of " + OPERATIONS);
         }
         UnaryOperator<String> id =
                 encoding.isEmpty() ? raw : name -> URLDecoder.decode(raw.apply(name), StandardCharsets.UTF_8);

@@ -12,7 +12,9 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
 import java.util.List;
+import java.util.Locale;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.Set;
 import java.util.WeakHashMap;
 import java.util.function.UnaryOperator;
@@ -100,7 +102,7 @@ public final class Guard {
      * status query of a {@link Message} is answered without the effect.
      *
      * @param target the path and query as received, without decoding
-     * @param headers returns a header by its case-insensitive name, or null
+     * @param headers returns a header by its name as the manual writes it or in lower case, or null
      * @return the status to respond with: 200, 400, 401, 409 or 425
      * @throws SQLException respond 500, as to any other exception; the cluster then repeats the call
      */
@@ -108,11 +110,16 @@ public final class Guard {
             throws SQLException {
         int status = 500;
         try {
-            status = handleCall(method, target, headers, body, effect);
+            status = handleCall(method, target, ignoreCase(headers), body, effect);
             return status;
         } finally {
             HandlerWatch.CURRENT.get().noteStatus(status);
         }
+    }
+
+    /** The map of Spring's {@code @RequestHeader} has the names as its server or HTTP/2 writes them. */
+    private static UnaryOperator<String> ignoreCase(UnaryOperator<String> headers) {
+        return name -> Optional.ofNullable(headers.apply(name)).orElseGet(() -> headers.apply(name.toLowerCase(Locale.ROOT)));
     }
 
     private int handleCall(String method, String target, UnaryOperator<String> headers, byte[] body, Effect effect)

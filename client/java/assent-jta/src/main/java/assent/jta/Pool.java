@@ -2,6 +2,8 @@ package assent.jta;
 
 import assent.client.AssentException;
 import assent.client.internal.OwnSql;
+import assent.jta.internal.BulkInserts;
+import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.ServerWrites;
 import io.agroal.pool.ConnectionHandler;
@@ -222,6 +224,9 @@ final class Pool {
                 return result;
             } catch (SQLException e) {
                 noteStatement(sql, null, e);
+                if (session.isMysql() && BulkInserts.mayHaveUndoneWrites(session.driver, e)) {
+                    jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, BulkInserts.WARNING);
+                }
                 if (Fence.hasCaused(e)) { // further statements would begin a transaction without a fence
                     SQLException refusal = fail(new SQLException(Session.ONLY_MANAGER + ": remove COMMIT from the script. The "
                             + "transaction can only roll back", Session.INVALID_TRANSACTION_TERMINATION, e));

@@ -1,5 +1,6 @@
 package assent.spring;
 
+import assent.client.Call;
 import assent.client.internal.GuardBegin;
 import assent.client.internal.GuardEntry;
 import assent.client.internal.HandlerWatch;
@@ -65,6 +66,8 @@ final class GuardedWork {
         private final boolean isEffect;
         /** Whether it should change a row, and would be seen to. */
         private final boolean expectsWrite;
+        /** The latest that has entered the guard and run. */
+        private Call call;
         private boolean hasWritten;
         private boolean isSuspended;
         private boolean hasLastCallback;
@@ -74,6 +77,7 @@ final class GuardedWork {
 
         Work(GuardEntry entry, boolean expectsWrite) {
             this.method = entry.methods().get(0);
+            this.call = entry.call();
             this.isEffect = entry.isEffect();
             this.expectsWrite = expectsWrite;
         }
@@ -81,6 +85,14 @@ final class GuardedWork {
         boolean isCurrent() {
             return TransactionSynchronizationManager.isSynchronizationActive()
                     && TransactionSynchronizationManager.getSynchronizations().contains(this);
+        }
+
+        /** A second delivery of a message within a batch has another string as its id. */
+        void checkRetry(Call repeated) {
+            if (repeated.xid() == call.xid() && repeated.branch().equals(call.branch()) && repeated.op().equals(call.op())) {
+                doubts.warn(DoubtfulWork.CAUGHT_ERRORS, Refusal.NEVER, "the transaction of " + method + " enters the guard again "
+                        + "and finds its own row, so a retry within it skips the work that is missing. Retry the transaction");
+            }
         }
 
         WriteRule findRule(Object used) {
@@ -246,7 +258,10 @@ final class GuardedWork {
             thread.open = new Work(entry, isWatched && entry.call().op().matches("action|try"));
             TransactionSynchronizationManager.registerSynchronization(thread.open);
         } else if (entry.runs() && hasEnd) {
+            thread.open.call = entry.call();
             thread.open.batch.noteNextMessage(GuardedWork::hasChangedEntities);
+        } else if (entry.mistake() == null && !entry.isEffect() && thread.open != null && thread.open.isCurrent()) {
+            thread.open.checkRetry(entry.call());
         }
         return isSeen;
     }

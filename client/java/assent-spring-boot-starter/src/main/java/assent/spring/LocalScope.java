@@ -2,6 +2,7 @@ package assent.spring;
 
 import assent.client.internal.OwnSql;
 import assent.jta.DoubtfulWork;
+import assent.jta.internal.BulkInserts;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.EscapeLog;
 import assent.jta.internal.Jdbc;
@@ -35,6 +36,7 @@ final class LocalScope implements TransactionSynchronization {
     private boolean hasMarker;
     private boolean hasSavepoint;
     private boolean hasLostWrites;
+    private boolean hasFailedInBulk;
     /** That of the latest statement that has failed. */
     private Connection failed;
     private EscapeLog log;
@@ -75,6 +77,7 @@ final class LocalScope implements TransactionSynchronization {
             failed = connection;
             increments.noteResult(OwnSql.find() == null ? sql : null, null);
             hasLostWrites |= writer != null && MYSQL_ABORTED.contains(e.getErrorCode());
+            hasFailedInBulk |= writer != null && BulkInserts.mayHaveUndoneWrites(connection, e);
             throw e;
         }
     }
@@ -114,6 +117,8 @@ final class LocalScope implements TransactionSynchronization {
         } else if (hasRolledBack) { // it may have repeated those writes
             doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, work + " commits after Connection.rollback() has "
                     + "undone its earlier writes. Throw an exception instead");
+        } else if (hasFailedInBulk) {
+            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, BulkInserts.WARNING);
         }
         checkMarker(doubts, work);
     }

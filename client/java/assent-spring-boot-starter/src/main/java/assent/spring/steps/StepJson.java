@@ -159,8 +159,8 @@ final class StepJson {
         }).findDifference(value, decode(step, what, type, encoded));
         if (difference != null) {
             throw new IllegalArgumentException("the " + what + " of the step " + step.name + " would not reach its callbacks "
-                    + "unchanged as JSON: the value" + difference + ". Declare its exact type, and remove "
-                    + "annotations that hide or shorten it");
+                    + "unchanged as JSON: the value" + difference + ". Declare its exact type, remove "
+                    + "annotations that hide or shorten it, or pass a record or list");
         }
         return encoded;
     }
