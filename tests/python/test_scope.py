@@ -7,6 +7,7 @@ import contextlib
 import contextvars
 import io
 import logging
+import multiprocessing
 import secrets
 import sqlite3
 import threading
@@ -506,3 +507,23 @@ def test_without_the_clusters_flag_a_note_reports_the_write(proxy, sqlite):
             raise KeyError
         assert client.state(tx.xid).status == "ROLLED_BACK"
     engine.dispose()
+
+
+def run_and_collect_warnings(url, sql):
+    logging.getLogger("assent").addHandler(logging.StreamHandler(log := io.StringIO()))
+    with sqlalchemy.create_engine(url, poolclass=sqlalchemy.NullPool).begin() as connection:
+        connection.exec_driver_sql(sql)
+    return log.getvalue()
+
+
+def test_a_write_by_the_process_of_a_pool_is_logged(postgresql, assent_node):
+    postgresql.run(f"insert into account values ('{(account := secrets.token_hex(8))}', 0)")
+    url, context = stacks.Connection("psycopg", postgresql).create_engine().url, multiprocessing.get_context("spawn")
+    with (assent.Client(assent_node.url, timeout=90) as client, context.Pool(1) as pool,
+          concurrent.futures.ProcessPoolExecutor(1, context) as executor):
+        for call in pool.apply, lambda function, arguments: executor.submit(function, *arguments).result():
+            for sql, declare, is_logged in [(READ, contextlib.nullcontext, False), (UPDATE, assent.outside, False),
+                                            (UPDATE, contextlib.nullcontext, True)]:
+                with client.transaction(strict="all", timeout_ms=600_000), declare():
+                    assert ("a pool's process" in call(run_and_collect_warnings, (url, sql.format(account)))) == is_logged
+    assert postgresql.balance(account) == 4
