@@ -257,6 +257,18 @@ def test_a_request_of_a_failed_block_is_reported(run_consumer, caplog):
     assert run_consumer(test) == 1
 
 
+@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "asyncpg", "postgresql")], ids=str)
+def test_a_caught_cancellation_fails_the_block_with_its_cause(run_consumer):
+    async def test(layer, guard, account):
+        with pytest.raises(assent.Error, match="cancellation"):
+            async with consume(guard, layer, account):
+                await layer.add(account, 1)
+                with contextlib.suppress(TimeoutError):
+                    await asyncio.wait_for(layer.execute("select pg_sleep(600)"), 0.2)
+
+    assert run_consumer(test) == 0
+
+
 @DJANGO
 def test_a_savepoint_that_undoes_part_of_the_work_is_reported(run_consumer, caplog):
     async def test(layer, guard, account):

@@ -588,11 +588,12 @@ def test_an_outbox_message_follows_the_callers_decision(caller, service, client)
     assert (received, caller.read_balances()) == ([b"1"], (75, 125))
 
 
-def test_a_read_only_branch_fails_with_the_cause(client, postgresql, resources):
-    with contextlib.closing(postgresql.connect()) as connection, pytest.raises(Exception, match="cannot be read-only"):
+@pytest.mark.parametrize("setting", ["transaction read only", "search_path = pg_catalog"])
+def test_a_branch_that_cannot_write_its_guard_row_fails_with_the_cause(client, postgresql, resources, setting):
+    with contextlib.closing(postgresql.connect()) as connection, pytest.raises(Exception, match="a branch writes a guard row"):
         with client.transaction() as tx:
             tx.join("postgresql", connection)
-            connection.execute("set transaction read only")
+            connection.execute(f"set {setting}")
 
 
 def test_a_failed_bulk_insert_in_a_branch_is_reported(client, mariadb, resources, caplog):

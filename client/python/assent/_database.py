@@ -54,8 +54,12 @@ FAILED_IN_BULK = (
     "undone all earlier writes, but the transaction can still commit: let that error pass"
 )
 INVALID_SCHEMA_NAME = "3F000"
+MISSING_TABLE = "42P01", 1146
 NOT_ENROLLED = "AT mode is not installed in this database: enrol its tables first (assentctl at enrol)"
-ENDED = "the local transaction failed or ended inside the block: a caught SQL error, commit, rollback or close"
+ENDED = (
+    "the local transaction failed or ended inside the block: a caught SQL error or cancellation, commit, rollback or "
+    "close, or a switch to another schema or database, which hides the guard's table"
+)
 NO_COMMIT = "assent commits this transaction at the end of its block"
 NO_ROLLBACK = (
     "an attempt to end the transaction was refused inside the block, or a deadlock has ended it, so it cannot commit: "
@@ -600,6 +604,8 @@ class Asyncpg(PostgreSql):
         return [tuple(row) for row in await self.connection.fetch(numbered, *values)]
 
     async def has_transaction(self) -> bool:
+        if self.is_closed():  # as by SQLAlchemy after a cancellation, which the application has caught
+            raise Error("CONFLICT", ENDED)
         return bool(self.connection.is_in_transaction())
 
     def is_autocommitting(self) -> bool:

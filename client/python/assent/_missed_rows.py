@@ -90,13 +90,13 @@ def is_inserting_in_bulk(driver: Any) -> bool:
 
 
 def note_outside_result(driver: object, sql: object, has_written: bool | None) -> None:
-    if not isinstance(sql, str):
-        return
-    if has_written is None and (error := sys.exception()):
+    if has_written is None and (error := sys.exception()):  # also that of a fetch, which has no statement
         if (code := read_error_code(error)) in MYSQL_ABORTED:
             get_outside_transaction(driver).is_aborted = True
         elif (code,) in DUPLICATE_ERRORS and is_inserting_in_bulk(driver):
             get_outside_transaction(driver).has_failed_in_bulk = True
+    if not isinstance(sql, str):
+        return
     verb, known = LEADING.sub("", sql[:1000], 1)[:32].lower(), transactions.get(id(driver))
     is_committing = COMMITTING.match(verb)
     if known and known.has_message and is_committing:

@@ -9,12 +9,11 @@ from typing import Any
 
 from . import _values
 from ._blocking import is_blocking, resolve, shield
-from ._database import list_classes
+from ._database import MISSING_TABLE, list_classes
 from ._foreign import read_error_code
 from ._local import open_owned
 from ._scope import background, install_sqlalchemy_hooks
 
-MISSING_TABLE = ("42P01", 1146)
 LOCAL_TIME = "localTime"
 LANGUAGE = "language"
 DECIMAL = "decimalContext"

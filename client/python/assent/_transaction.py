@@ -22,7 +22,7 @@ from . import _json
 from ._blocking import is_blocking, is_in_event_loop, make_blocking, run, shield, sleep
 from ._call import Call, format_headers
 from ._commit_order import CommitOrder
-from ._database import NO_COMMIT, Database
+from ._database import MISSING_TABLE, NO_COMMIT, Database
 from ._error_responses import RAISED_SUCCESS, find_outcome, read_status
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown
 from ._foreign import read_error_code
@@ -414,6 +414,8 @@ class BaseTransaction:
         except Exception as error:
             if read_error_code(error) in READ_ONLY:
                 error.add_note(f"a branch writes a guard row, so {resource} cannot be read-only: do not join it")
+            elif read_error_code(error) in MISSING_TABLE:
+                error.add_note(f"a branch writes a guard row: keep the schema of that table on the path of {resource}")
             raise
         if not is_written:
             raise Error("TXN_DECIDED", f"the cluster has rolled back {self.xid}, for example at its timeout")

@@ -16,8 +16,10 @@ import jakarta.persistence.EntityManager;
 import jakarta.persistence.PersistenceContext;
 import java.io.IOException;
 import java.sql.Connection;
+import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Savepoint;
+import java.sql.Statement;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -121,6 +123,32 @@ class ConsumerTest {
             Guard.consume(DataSourceUtils.getConnection(jdbc.getDataSource()), "credits", createId());
             jdbc.execute(sql);
             throw new ArithmeticException();
+        }
+
+        /** On MariaDB, a rollback by the driver's own statement stands for a deadlock at a later row. */
+        @Transactional
+        public void consumeAndFailToFetch(Code work, boolean isPostgresql) throws Exception {
+            Connection connection = DataSourceUtils.getConnection(jdbc.getDataSource());
+            Guard.consume(connection, "credits", createId());
+            work.run();
+            try (Statement statement = connection.createStatement()) {
+                statement.setFetchSize(1);
+                if (isPostgresql) {
+                    ResultSet rows = statement.executeQuery("select 1 / (2 - n) from generate_series(1, 2) n");
+                    assertThrows(SQLException.class, () -> List.of(rows.next(), rows.next()));
+                } else {
+                    statement.executeQuery("select 1").close();
+                    statement.unwrap(Statement.class).execute("rollback");
+                }
+            }
+        }
+
+        @Transactional
+        public void consumeAndFailInDriver(Code work) throws Exception {
+            Connection connection = DataSourceUtils.getConnection(jdbc.getDataSource());
+            Guard.consume(connection, "credits", createId());
+            work.run();
+            assertThrows(SQLException.class, () -> connection.unwrap(Connection.class).createStatement().execute("missing"));
         }
 
         public void rollBack() throws SQLException {
@@ -392,6 +420,18 @@ class ConsumerTest {
                         StepsTest.failInsert(consumer::run, checks);
                     }, NOTHING);
                 })).toString().contains("unique_checks"));
+            }
+            boolean isPostgresql = database.equals(POSTGRESQL);
+            String cause = isPostgresql ? "has caught an SQL error" : "with a fetch size";
+            new Trial(consumer, database, refuses && isPostgresql).expectReport(cause, () -> {
+                consumer.consume(createId(), credit, NOTHING);
+                consumer.consumeAndFailToFetch(credit, isPostgresql);
+            });
+            if (isPostgresql) {
+                expectReport(cause, () -> {
+                    consumer.consume(createId(), credit, NOTHING);
+                    consumer.consumeAndFailInDriver(credit);
+                });
             }
             String failure = database.equals(POSTGRESQL) ? "select missing"
                     : "signal sqlstate '40001' set mysql_errno = " + (refuses ? 1213 : 1020); // as after a deadlock or conflict

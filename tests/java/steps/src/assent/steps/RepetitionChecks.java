@@ -65,6 +65,10 @@ record RepetitionChecks(Service caller, Service service, boolean usesSteps) {
                 check("303 after work", null, work -> send(PLAIN, "POST", redirect(303, work, nothing))),
                 check("303, followed", usesSteps ? null : "must not follow",
                         work -> send(FOLLOWING, "POST", redirect(303, work, nothing))),
+                check("201 with a reason", null, work -> send(PLAIN, "POST", URI.create(service.url + "/run/" + store(() -> {
+                    work.run();
+                    findResponse().sendError(201, "booked");
+                })))),
                 check("304", null, work -> send(PLAIN, "GET", redirect(304, work, nothing))),
                 check("401, answered", null, work -> send(FOLLOWING, "POST", challenge(nothing, work))),
                 check("401, repeated", null, work -> {

@@ -71,9 +71,12 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
             args[0] = LatestReads.addLock(target, (String) args[0]);
         }
         Object result = Jdbc.forward(target, method, args);
-        if ((call.equals("setSavepoint") || call.equals("rollback")) && !outside
+        boolean exposes = call.equals("unwrap") || !method.getDeclaringClass().getName().startsWith("java.");
+        if ((exposes || call.equals("setSavepoint") || call.equals("rollback")) && !outside
                 && TransactionSynchronizationManager.isSynchronizationActive()) {
-            if (call.equals("rollback") && args == null) {
+            if (exposes) {
+                LocalScope.find().noteExposure(target);
+            } else if (call.equals("rollback") && args == null) {
                 LocalScope.find().noteRollback(target);
             } else {
                 LocalScope.find().noteSavepoint(call.equals("rollback"));

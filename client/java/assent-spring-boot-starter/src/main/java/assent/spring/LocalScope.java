@@ -37,7 +37,7 @@ final class LocalScope implements TransactionSynchronization {
     private boolean hasSavepoint;
     private boolean hasLostWrites;
     private boolean hasFailedInBulk;
-    /** That of the latest statement that has failed. */
+    /** That of the latest statement that has failed, or whose failure would not be seen. */
     private Connection failed;
     private EscapeLog log;
     private String escape;
@@ -62,8 +62,10 @@ final class LocalScope implements TransactionSynchronization {
         if (OwnSql.find() == OwnSql.GUARD) {
             savepoints.noteGuardStatement();
         }
+        boolean mayFailLater = statement.getFetchSize() != 0; // when its rows are fetched, or it is closed
+        failed = mayFailLater ? connection : failed;
         if (!hasSavepoint && sql != null) {
-            markIfNeeded(connection, sql);
+            markIfNeeded(connection, sql, mayFailLater);
         }
         try {
             Object result = execution.run();
@@ -82,15 +84,20 @@ final class LocalScope implements TransactionSynchronization {
         }
     }
 
-    private void markIfNeeded(Connection connection, String sql) throws SQLException {
+    private void markIfNeeded(Connection connection, String sql, boolean mayFailLater) throws SQLException {
         Matcher harmless = CANNOT_END.matcher(sql);
-        if (harmless.lookingAt()) {
+        if (harmless.lookingAt() && (!mayFailLater || harmless.group(1) != null)) {
             hasSavepoint = harmless.group(1) != null;
         } else if (writer == connection) {
             hasSavepoint = true;
             hasMarker = connection.getMetaData().getDatabaseProductName().matches("MariaDB|MySQL")
                     && runSql(connection, "savepoint assent_call") == null;
         }
+    }
+
+    /** The application has got one of the driver's own objects. */
+    void noteExposure(Connection connection) {
+        failed = connection;
     }
 
     void noteRollback(Connection connection) {
@@ -127,8 +134,8 @@ final class LocalScope implements TransactionSynchronization {
     void checkMarker(DoubtPolicy doubts, String work) {
         if (hasMarker && !hasLostWrites && !hasRolledBack && runSql(writer, "release savepoint assent_call") != null) {
             doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, work + " has gone on after a procedure or DDL has "
-                    + "committed or rolled back its earlier writes. Run DDL before the transaction, and let a procedure signal "
-                    + "its error");
+                    + "committed or rolled back its earlier writes, or a deadlock in a query with a fetch size has rolled them "
+                    + "back. Run DDL before the transaction, let a procedure signal its error, and read all rows of a query");
         }
         hasMarker = false;
     }

@@ -4,6 +4,7 @@ import assent.jta.AssentPropagation;
 import assent.jta.JoinException;
 import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
+import java.io.IOException;
 import java.net.URI;
 import org.springframework.web.util.ContentCachingResponseWrapper;
 
@@ -29,6 +30,24 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
     @Override
     public void sendRedirect(String location) {
         sendRedirect(location, SC_FOUND, true);
+    }
+
+    @Override
+    public void sendError(int status) throws IOException {
+        sendError(status, null);
+    }
+
+    /** Spring also sends a success in this way if its {@code @ResponseStatus} has a reason. That would precede the vote. */
+    @Override
+    public void sendError(int status, String message) throws IOException {
+        if (status / 100 == 2) {
+            resetBuffer();
+            setStatus(status);
+        } else if (message == null) {
+            super.sendError(status);
+        } else {
+            super.sendError(status, message);
+        }
     }
 
     /** This and the next two methods override those of Servlet 6.1. */
