@@ -7,6 +7,7 @@ import secrets
 
 import httpx
 import pytest
+import sqlalchemy
 import stacks
 from django.db import transaction
 from stacks import enter, expect_report
@@ -326,6 +327,30 @@ def test_a_query_that_drops_a_change_is_reported(run_consumer, caplog):
                     assert query.execution_options(autoflush=autoflush, populate_existing=populates).one() is row
 
     assert run_consumer(test) == 34
+
+
+@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "psycopg", "postgresql")], ids=str)
+def test_an_update_that_drops_a_change_is_reported(run_consumer, caplog):
+    async def test(layer, guard, account):
+        session, update = layer.handle, sqlalchemy.update(stacks.Account).filter_by(id=account)
+        for session.autoflush in True, False:
+            with expect_report("" if session.autoflush else "logged", "update() has dropped", caplog):
+                async with consume(guard, layer, secrets.token_hex(8)):
+                    (row := session.get(stacks.Account, account)).balance += 10
+                    assert session.execute(update.values(balance=stacks.Account.balance + 1)).rowcount == 1 and row
+
+    assert run_consumer(test) == 12
+
+
+@pytest.mark.parametrize("stack", [stack for stack in STACKS.args[1] if stack.layer is not stacks.Driver], ids=str)
+def test_a_comment_does_not_hide_an_update_of_no_row(run_consumer, caplog):
+    async def test(layer, guard, account):
+        with expect_report("logged", "subtracted from no row", caplog):
+            async with consume(guard, layer, secrets.token_hex(8)):
+                for name in account, "missing":
+                    await layer.execute(f"/* view=renew */ update account set balance = balance + 1 where id = '{name}'")
+
+    assert run_consumer(test) == 1
 
 
 @STACKS

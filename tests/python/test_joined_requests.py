@@ -3,12 +3,15 @@ import asyncio
 import concurrent.futures
 import contextlib
 import functools
+import importlib
 import secrets
 import threading
 import types
+import unittest.mock
 import zlib
 
 import django.conf
+import django.contrib.sessions.backends.db
 import django.core.signals
 import django.db
 import httpx
@@ -580,6 +583,12 @@ def test_hooks_caches_and_routines_that_outlast_a_local_transaction(caller, serv
         with django.db.transaction.atomic(alias):
             connections[alias].cursor().execute(sql)
 
+    def save_session(backend):
+        with unittest.mock.patch.object(django.contrib.sessions.backends.db.SessionStore, "save"):
+            session = importlib.import_module(f"django.contrib.sessions.backends.{backend}").SessionStore("k" * 32)
+            session._session_cache = {"cart": []}
+            session.save(must_create=True)
+
     service.server.run("create or replace function use_tenant() returns text language sql "
                        "as $$select set_config('search_path', 't2, public', true)$$")
     for service.then, message, report in [
@@ -589,6 +598,8 @@ def test_hooks_caches_and_routines_that_outlast_a_local_transaction(caller, serv
             (lambda alias: django.db.transaction.on_commit(lambda: write(alias), alias), "after the caller's commit", "logged"),
             (lambda alias: cache.set("seen", 1), "writes to the cache", ""),
             (lambda alias: cache.set("seen", 1) or write(alias), "writes to the cache", "logged"),
+            (lambda alias: save_session("cache") or write(alias), "writes to the cache", ""),
+            (lambda alias: save_session("cached_db") or write(alias), "writes to the cache", "logged"),
             (lambda alias: call(alias, "select use_tenant()"), SEVERAL, ""),
             (lambda alias: call(alias, "select use_tenant()") or call(alias, "select 1"), SEVERAL, "logged")]:
         with expect_report(report, message, caplog):

@@ -26,7 +26,7 @@ import assent.fastapi
 import assent.flask
 import assent.httpx
 import assent.requests
-from assent import _guard
+from assent import _call_sites, _guard
 
 
 @pytest.fixture
@@ -53,6 +53,12 @@ def test_a_step_without_a_compensation(assent_client, caplog, undo, fields, repo
         assent_client.saga([assent.Step("", undo), assent.Step("")], **fields)
 
 
+@pytest.mark.parametrize("undo, payload, report", [("", 30, "logged"), ("http://127.0.0.1/undo", 30, ""), ("", None, "")])
+def test_a_step_whose_urls_are_empty(caplog, undo, payload, report):
+    with expect_report(report, "only empty URLs", caplog):
+        assent.Step("", undo, payload)
+
+
 def test_the_node_logs_a_page_that_counts_as_success(assent_client, tmp_path_factory):
     bodies = {"/text": b"ok <html>", "/json": b'{"page": "<html>"}', "/page": b"\n<!DOCTYPE html><title>Shop</title>"}
     with servers.serve(lambda request: (200, bodies[request.target])) as url:
@@ -62,6 +68,21 @@ def test_the_node_logs_a_page_that_counts_as_success(assent_client, tmp_path_fac
     (log,) = tmp_path_factory.getbasetemp().glob("assent0/log")
     until(lambda: state.xid in log.read_text(), "the node logs the page")
     assert [state.xid in line for line in log.read_text().splitlines() if "branch_response_is_page" in line] == [True]
+
+
+@pytest.mark.parametrize("attempt, report", [("0", ""), ("1", "logged")])
+def test_a_repeated_call_of_a_step_without_a_transaction(sqlite, assent_client, caplog, attempt, report):
+    def credit(connection):
+        connection.execute("update account set balance = balance + 1")
+
+    sqlite.run("insert into account values ('a', 0)")
+    app, steps = fastapi.FastAPI(), assent.Steps(sqlite.connect, url="http://127.0.0.1")
+    step = steps.saga_step(compensate=credit, require_transaction=False)(credit)
+    app.post("/credit")(lambda: step())
+    app.add_middleware(assent.fastapi.JoinMiddleware, steps=steps, client=assent_client, key="k" * 32)
+    with expect_report(report, "may be applied twice", caplog):
+        headers = {"Assent-Op": "action", "Assent-Attempt": attempt}
+        assert fastapi.testclient.TestClient(app).post("/credit", headers=headers).status_code == 200
 
 
 @pytest.mark.parametrize("has_sent, report", [(False, "logged"), (True, "")])
@@ -266,3 +287,10 @@ def test_a_get_to_another_name_of_a_listed_service(assent_client, caplog, host, 
     http = assent.httpx.intercept(httpx.Client(transport=transport), ["http://127.0.0.1:8000"], key="k" * 32)
     with expect_report(report, "not listed", caplog), assent_client.transaction():
         http.get(f"http://{host}:8000/credit")
+
+
+@pytest.mark.parametrize("name, report", [("__main__", "logged"), ("__mp_main__.credit", "logged"), ("main", "")])
+def test_a_consumer_that_is_named_after_its_script(connection, caplog, name, report):
+    _call_sites.check_name.cache_clear()
+    with expect_report(report, "use a constant name", caplog), UNSIGNED.consume(connection, {"id": "1"}, consumer=name):
+        pass

@@ -11,11 +11,13 @@ import inspect
 import secrets
 import sqlite3
 import threading
+import types
 import typing
 import uuid
 import zoneinfo
 from decimal import Decimal
 
+import asgiref.local
 import django.conf
 import django.core.exceptions
 import fastapi
@@ -439,12 +441,31 @@ def test_a_callback_that_reads_an_unlisted_context_variable_is_logged(sqlite, ca
         contextvars.copy_context().run(call)
 
 
-@pytest.mark.parametrize("value, report", [(2, "logged"), (object(), "")])
-def test_a_callback_that_reads_a_thread_local_is_logged(sqlite, caplog, value, report):
+@pytest.mark.parametrize("context, report", [([], "logged"), ([SURGE], "")])
+def test_a_listener_that_reads_an_unlisted_context_variable_is_logged(sqlite, caplog, context, report):
     def change(session):
-        session.execute(sqlalchemy.text(f"update account set balance = {len(vars(request))}"))
+        session.execute(sqlalchemy.text("update account set balance = 1"))
 
-    (request := threading.local()).depot = value
+    def call():
+        SURGE.set(2)
+        run(Trial().run(assent.Steps(factory, context=context).saga_step(compensate=change)(change)))
+
+    exec("def find(): return surge.get()", vars(fares := types.ModuleType("fares")))
+    fares.surge = SURGE
+    sqlite.run("insert into account values ('a', 0)")
+    factory = sqlalchemy.orm.sessionmaker(sqlalchemy.create_engine("sqlite://", creator=sqlite.connect))
+    sqlalchemy.event.listen(factory, "do_orm_execute", lambda _: fares.find() and None)
+    with stacks.expect_report(report, "session reads the context variable surge", caplog):
+        contextvars.copy_context().run(call)
+
+
+@pytest.mark.parametrize("kind", [threading.local, asgiref.local.Local])
+@pytest.mark.parametrize("value, report", [(2, "logged"), (object(), "")])
+def test_a_callback_that_reads_a_thread_local_is_logged(sqlite, caplog, kind, value, report):
+    def change(session):
+        session.execute(sqlalchemy.text(f"update account set balance = {len(str(request.depot))}"))
+
+    (request := kind()).depot = value
     sqlite.run("insert into account values ('a', 0)")
     engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
     with stacks.expect_report(report, "reads a threading.local", caplog):

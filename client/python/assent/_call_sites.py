@@ -45,8 +45,8 @@ OTHER_NAME = (
     "threads, processes and queues"
 )
 NAME_OF_PROCESS = (
-    "a consumer's name seems to contain a random id, its thread, or the id or host of its process.  If it differs "
-    "between workers or after a restart, a redelivered message is handled again: use a constant name"
+    "a consumer's name seems to contain a random id, its thread, __main__, or the id or host of its process.  If it "
+    "differs between workers or after a restart, a redelivered message is handled again: use a constant name"
 )
 OTHER_REQUEST = (
     "the guard skips a repeated {}, but its path or body differs from that of the first: give each piece of work "
@@ -121,10 +121,13 @@ def is_callers_frame(frame: FrameType) -> bool:
     return package not in ("assent", "contextlib") and not frame.f_code.co_flags & GENERATOR
 
 
+def is_application_code(code: CodeType) -> bool:
+    return not code.co_filename.startswith(STANDARD_LIBRARY) and "-packages" not in code.co_filename
+
+
 def is_application(frame: FrameType) -> bool:
     """The code of a library or a module would also surround work that belongs to no message."""
-    file = frame.f_code.co_filename
-    return not file.startswith(STANDARD_LIBRARY) and "-packages" not in file and frame.f_code.co_name != "<module>"
+    return is_application_code(frame.f_code) and frame.f_code.co_name != "<module>"
 
 
 def describe_site(frames: Sequence[FrameType]) -> str:
@@ -142,7 +145,8 @@ def check_name(consumer: str) -> None:
     """A small number may be a version, and a host without a digit may be named after its service."""
     owners = socket.gethostname().partition(".")[0], threading.current_thread().name
     has_pid = os.getpid() >= 100 and str(os.getpid()) in re.findall(r"\d+", consumer)
-    if has_pid or any(one in consumer and re.search(r"\d", one) for one in owners) or RANDOM.search(consumer):
+    has_owner = any(one in consumer and re.search(r"\d", one) for one in owners) or "_main__" in consumer
+    if has_pid or has_owner or RANDOM.search(consumer):
         warn_once(NAME_OF_PROCESS)
 
 

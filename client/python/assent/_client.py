@@ -28,6 +28,7 @@ CONTRADICTED = (
     "the message is {} although its local transaction has {}: repair the data, and let the handler of "
     "`query_url` enter a guard on the same database"
 )
+NO_URL = "a step has a payload but only empty URLs, so it succeeds without a call: check the settings of those URLs"
 NO_COMPENSATION = (
     "a step of a saga has no compensation, so its work stays if another step fails, although the saga is then "
     'ROLLED_BACK: if there is nothing to undo, pass compensate_url=""'
@@ -39,6 +40,9 @@ class Operation:
 
     def __init__(self, **fields: Any) -> None:
         self._fields = name_fields(**fields)
+        targets = (value for name, value in fields.items() if name.endswith(("_url", "resource")))
+        if fields["payload"] is not None and not any(targets):
+            warn_once(NO_URL)
         self._snapshot = ""  # the payload's JSON
         with contextlib.suppress(TypeError, ValueError):  # the submission reports it
             self._snapshot = encode(fields["payload"])

@@ -11,12 +11,14 @@ import re
 import threading
 import types
 import typing
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Callable, Container, Mapping, Sequence
 from typing import Any
 
 from . import _values
+from ._call_sites import is_application_code
 from ._errors import Error
 from ._scope import current, warn_once, warn_or_refuse
+from ._step_databases import list_session_listeners
 
 NAME = re.compile(r"[A-Za-z0-9._-]{1,100}")
 MARK = "_assent_step"  # the attribute of a decorated function that has its declaration
@@ -25,12 +27,42 @@ EMPTY = inspect.Parameter.empty
 
 
 def list_references(function: types.FunctionType) -> list[Any]:
-    """The values of its global and enclosing variables."""
+    """The values of its global and enclosing variables, and of the members of those that are modules."""
     values = [function.__globals__.get(name) for name in function.__code__.co_names]
     for cell in function.__closure__ or ():
         with contextlib.suppress(ValueError):  # it has no value yet
             values.append(cell.cell_contents)
-    return values
+    modules = [vars(value) for value in values if issubclass(type(value), types.ModuleType)]
+    return values + [module.get(name) for module in modules for name in function.__code__.co_names]
+
+
+def is_thread_local(value: object) -> bool:
+    """isinstance() would evaluate a lazy object of Django."""
+    return issubclass(type(value), threading.local) or type(value).__module__ == "asgiref.local"
+
+
+def has_plain_member(local: Any, names: Sequence[str]) -> bool:
+    """As opposed to a connection."""
+    own = vars(local) if isinstance(local, threading.local) else {name: getattr(local, name, ()) for name in names}
+    return any(isinstance(member, _values.PLAIN) for member in own.values())
+
+
+def find_context(function: object) -> list[tuple[Any, Sequence[str]]]:
+    """The context variables and thread-local objects that it reads, itself or through the application's functions.
+
+    Each comes with the names that the reading function uses.
+    """
+    found: list[tuple[Any, Sequence[str]]] = []
+    functions = [function] if isinstance(function, types.FunctionType) else []
+    for each in functions:  # which grows
+        code = each.__code__
+        for value in list_references(each):
+            if (type(value) is contextvars.ContextVar and "set" not in code.co_names) or is_thread_local(value):
+                found.append((value, [name for name in code.co_names + code.co_consts if isinstance(name, str)]))
+            elif issubclass(type(value), types.FunctionType) and value not in functions:
+                is_own = value.__globals__ is each.__globals__ or is_application_code(value.__code__)
+                functions += [value] if is_own and not str(value.__module__).startswith(f"{__package__}.") else []
+    return found
 
 
 class Function:
@@ -88,19 +120,6 @@ class Function:
         stores = (one for one in dis.get_instructions(code) if one.opname.startswith("STORE_")) if code else ()
         names = (one.argval for one in stores if "FAST" in one.opname or "DEREF" in one.opname)
         return {name[0] if isinstance(name, tuple) else name for name in names} & self.parameters.keys()
-
-    @functools.cached_property
-    def context_variables(self) -> list[Any]:
-        """Those that it reads, and the objects of `threading.local`, itself or through the functions of its module."""
-        found, functions = [], [self._inner] if isinstance(self._inner, types.FunctionType) else []
-        for function in functions:  # which grows
-            for value in list_references(function):
-                is_variable = type(value) is contextvars.ContextVar and "set" not in function.__code__.co_names
-                if is_variable or issubclass(type(value), threading.local):
-                    found.append(value)
-                elif issubclass(type(value), types.FunctionType) and value.__globals__ is function.__globals__:
-                    functions += [] if value in functions else [value]
-        return found
 
     def has_result_type(self) -> bool:
         return self.signature.return_annotation is not EMPTY
@@ -185,19 +204,25 @@ class Declaration:
 
     def check_context(self, listed: Container[str]) -> None:
         """A callback runs without its caller's context, except for the variables that are `listed`."""
-        for callback in self.callbacks.values():
-            for variable in callback.context_variables:
-                if isinstance(variable, threading.local):
-                    if any(isinstance(one, _values.PLAIN) for one in vars(variable).values()):  # not a connection
-                        warn_once(
-                            f"{callback.name} reads a threading.local, but may run in another thread than the step "
-                            f"{self.name}: pass the value as an argument"
-                        )
-                elif variable.name not in listed and variable in contextvars.copy_context():
+        for reader, variable, names in self._context_readers:
+            if is_thread_local(variable):
+                if has_plain_member(variable, names):
                     warn_once(
-                        f"{callback.name} reads the context variable {variable.name}, but may not get the value that "
-                        f"the step {self.name} has: list the variable in Steps(context=) or ASSENT_STEP_CONTEXT"
+                        f"{reader} reads a threading.local or asgiref's Local, but may run in another thread than the "
+                        f"step {self.name}: pass the value as an argument"
                     )
+            elif variable.name not in listed and variable in contextvars.copy_context():
+                warn_once(
+                    f"{reader} reads the context variable {variable.name}, but may not get the value that "
+                    f"the step {self.name} has: list the variable in Steps(context=) or ASSENT_STEP_CONTEXT"
+                )
+
+    @functools.cached_property
+    def _context_readers(self) -> list[tuple[str, Any, Sequence[str]]]:
+        """The listeners of a callback's session may choose its tenant."""
+        readers = [(callback.name, callback._inner) for callback in self.callbacks.values()]
+        readers += [("a listener of a callback's session", one) for one in list_session_listeners(self.database)]
+        return [(name, *found) for name, function in readers for found in find_context(function)]
 
     def runs_callback(self, verdict: str) -> bool:
         return verdict == "RUN" or (verdict == "EMPTY" and self.always_compensates)

@@ -2,6 +2,7 @@
 
 import contextlib
 import functools
+import itertools
 import sys
 import traceback
 from collections.abc import Callable
@@ -16,6 +17,8 @@ from ._scope import REMEDY, Block, current, warn_or_refuse
 METHODS = {"add", "set", "set_many", "incr", "decr"}
 # What these store does not stand for the request's work.
 INCIDENTAL_MODULES = ("django.contrib.sessions.", "django.middleware.cache", "rest_framework.throttling")
+# The cache would keep a session that the database has rolled back.
+CACHED_SESSION = "django.contrib.sessions.backends.cached_db.save"
 KEPT = (
     "a joined request or step that changes data also writes to the cache, which keeps that value after a rollback, so "
     f"a repetition may take the work for done: use the database or, in a joined request, on_commit(), {REMEDY}"
@@ -30,9 +33,10 @@ def check_at_end(block: Block) -> None:
 def write(original: Callable[..., Any], *args: Any, **options: Any) -> Any:
     block = current.get()
     if isinstance(block, Block) and (block.is_joined if block.step is None else block.step.op == "try"):
-        modules = (str(frame.f_globals.get("__name__")) for frame, _ in traceback.walk_stack(sys._getframe()))
         # A middleware's frame also surrounds the view, so only the nearest callers count.
-        if not any(module.startswith(INCIDENTAL_MODULES) for module, _ in zip(modules, range(6), strict=False)):
+        frames = itertools.islice(traceback.walk_stack(sys._getframe()), 6)
+        callers = [f"{frame.f_globals.get('__name__')}.{frame.f_code.co_name}" for frame, _ in frames]
+        if CACHED_SESSION in callers or not any(caller.startswith(INCIDENTAL_MODULES) for caller in callers):
             block.final_checks[KEPT] = functools.partial(check_at_end, block)
     return original(*args, **options)
 

@@ -15,6 +15,7 @@ from ._database import Psycopg2
 from ._foreign import has_written
 from ._local import Local, enlisted
 from ._scope import REMEDY, Block, Scope, current, is_incidental, skipped_delivery, warn_once
+from ._sql_text import read_start
 from ._unseen_writes import WRITE
 
 # By module: its classes, whose methods run the application's statements.
@@ -58,7 +59,7 @@ def check_statement(owner: Any, sql: object, result: object) -> None:
     if is_cursor:
         is_write = has_written(owner, sql)
     else:
-        is_write = bool(WRITE.match(str(sql).lstrip()[:200].lower())) and result not in ("UPDATE 0", "DELETE 0")
+        is_write = bool(WRITE.match(read_start(str(sql)))) and result not in ("UPDATE 0", "DELETE 0")
     if not is_write or is_incidental():
         return
     if is_member or isinstance(scope, Block):

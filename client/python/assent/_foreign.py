@@ -14,6 +14,7 @@ from typing import Any, ClassVar, NamedTuple, TypeVar
 
 from ._database import is_interruption
 from ._scope import Scope
+from ._sql_text import read_start
 
 T = TypeVar("T")
 
@@ -224,7 +225,7 @@ class Watch:
     ) -> T:
         """`scope` is None for a statement that is not watched.  `send` may be called twice."""
         # A BEGIN cannot run within our own transaction.
-        begins = isinstance(sql, str) and sql.lstrip()[:5].lower() in ("begin", "start")
+        begins = isinstance(sql, str) and read_start(sql, 5) in ("begin", "start")
         if (has_transaction := self.server.has_transaction()) is None:
             has_transaction = self._start is not None and not self._commits_alone
         commits_alone = is_autocommit and not begins and not has_transaction
@@ -324,12 +325,12 @@ class Watch:
 
 
 def is_insert(sql: object) -> bool:
-    return isinstance(sql, str) and sql.lstrip()[:11].lower() == "insert into"
+    return isinstance(sql, str) and read_start(sql, 11) == "insert into"
 
 
 def has_written(cursor: Any, sql: object) -> bool:
     """Without asking the server, so a write by a function is missed."""
-    command = getattr(cursor, "statusmessage", None) or (sql.lstrip()[:6].upper() if isinstance(sql, str) else "")
+    command = getattr(cursor, "statusmessage", None) or (read_start(sql, 6).upper() if isinstance(sql, str) else "")
     if not command.startswith(("INSERT", "UPDATE", "DELETE", "MERGE")):
         return has_changed_rows(cursor)
     is_pending = cursor.description is not None and hasattr(getattr(cursor, "connection", None), "total_changes")

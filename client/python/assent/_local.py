@@ -25,7 +25,7 @@ from ._missed_rows import MissedRows, note_outside_result
 from ._overwrites import Overwrites
 from ._savepoints import Effect, Markers, find_scope, follow_savepoints, parse_savepoints
 from ._scope import Block, current, get_handler_scope, is_incidental, warn_once
-from ._sql_text import calls_routine, has_writing_clause
+from ._sql_text import calls_routine, has_writing_clause, read_start
 from ._unseen_writes import WRITE, TableUsage, check_outside_rows
 
 IN_USE = "another block is using the connection: give each thread or task one of its own, as from a pool"
@@ -152,7 +152,7 @@ class Local:
         if has_written or self.written_tables is not None or find_scope() is not None:  # not in `outside()`
             self.missed.note_result(sql, has_written)
         written = self.written_tables
-        if written is not None and has_written is not None and (found := WRITE.match(sql.lstrip()[:200].lower())):
+        if written is not None and has_written is not None and (found := WRITE.match(read_start(sql))):
             is_update = found[0].startswith("update")
             if has_written or not is_update:
                 written[found[1]] = written.get(found[1]) or is_update
@@ -273,8 +273,8 @@ class Local:
             self.note_row_count(sql, False)
 
         def count(sql: str) -> None:
-            self._reads_only = self._reads_only and sql.lstrip()[:6].lower() == "select" and not calls_routine(sql)
-            if (found := WRITE.match(sql.lstrip()[:200].lower())) and not found[1].startswith("assent_"):
+            self._reads_only = self._reads_only and read_start(sql, 6) == "select" and not calls_routine(sql)
+            if (found := WRITE.match(read_start(sql))) and not found[1].startswith("assent_"):
                 self.driver_writes += 1
                 self.note_row_count(sql, True)
                 self.database.on_empty_result = functools.partial(note_miss, sql)

@@ -2,20 +2,18 @@
 
 import contextlib
 import dataclasses
-import inspect
 import re
 import sys
 from typing import Any
 
-from ._database import DUPLICATE_ERRORS, MAY_INSERT_IN_BULK
+from ._database import DUPLICATE_ERRORS, MAY_INSERT_IN_BULK, list_classes
 from ._foreign import query, read_error_code
 from ._scope import warn_once
+from ._sql_text import read_start
 from ._unseen_writes import INCREMENT, WRITE
 
 CONNECTIONS_MAX = 1000
 MYSQL_ABORTED = 1213, 1020  # a deadlock, and a conflict under MariaDB's innodb_snapshot_isolation
-# MySQL runs the text of a comment that begins with "!".
-LEADING = re.compile(r"(?:\s|(?:--|#)[^\n]*|/\*M?!\d*|/\*.*?\*/)*", re.DOTALL)
 COMMITTING = re.compile(  # on MySQL
     r"(?:alter|(?:analyze|check|lock|repair)\s+tables?|begin(?!\s+not)|commit|(?:create|drop)(?!\s+temporary)|flush|grant"
     r"|optimize|rename|revoke|start\s+transaction|truncate)\b"
@@ -39,7 +37,7 @@ class MissedRows:
 
     def note_result(self, sql: str, has_written: bool | None) -> None:
         """`has_written` is None if the statement has failed."""
-        if (has_written and not self) or not (found := WRITE.match(sql.lstrip()[:200].lower())):
+        if (has_written and not self) or not (found := WRITE.match(read_start(sql))):
             return
         if not found[0].startswith(("update", "delete")):
             if has_written is not None:  # the update was the first half of an upsert
@@ -83,7 +81,7 @@ def forget_transaction(driver: object) -> None:
 def is_inserting_in_bulk(driver: Any) -> bool:
     """SQLAlchemy reports the error of an asynchronous driver in a greenlet, which can await it."""
     with contextlib.suppress(Exception):
-        if not inspect.iscoroutinefunction(driver.query):
+        if all(package != "aiomysql" for package, _ in list_classes(driver)):
             return bool(query(driver, MAY_INSERT_IN_BULK))
         return bool(sys.modules["sqlalchemy"].util.await_only(driver.query(MAY_INSERT_IN_BULK)))
     return False
@@ -97,7 +95,7 @@ def note_outside_result(driver: object, sql: object, has_written: bool | None) -
             get_outside_transaction(driver).has_failed_in_bulk = True
     if not isinstance(sql, str):
         return
-    verb, known = LEADING.sub("", sql[:1000], 1)[:32].lower(), transactions.get(id(driver))
+    verb, known = read_start(sql, 32), transactions.get(id(driver))
     is_committing = COMMITTING.match(verb)
     if known and known.has_message and is_committing:
         warn_once(EARLY_COMMIT)

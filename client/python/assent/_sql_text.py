@@ -12,6 +12,14 @@ ROUTINE_CALL = re.compile(
     r"\s*(?:(?:call|do)\b|select\s+(?:\*\s+from\s+)?(?!count\b|sum\b|max\b|pg_catalog\b)[\w.]+\s*\()", re.IGNORECASE
 )
 WRITING_CLAUSE = re.compile(r"\s*with\b.*?\(\s*(?:insert|update|delete|merge)\b", re.IGNORECASE | re.DOTALL)
+# MySQL runs the text of a comment that begins with "!".
+LEADING = re.compile(r"(?:\s|(?:--|#)[^\n]*|/\*M?!\d*|/\*.*?\*/)*+", re.DOTALL)
+
+
+def read_start(sql: str, size: int = 200) -> str:
+    """In lower case, after white space and comments, such as those of a tracer."""
+    start = 0 if sql[:1].isalpha() or not (found := LEADING.match(sql)) else found.end()
+    return sql[start : start + size].lower()
 
 
 def strip_values(sql: str) -> str:

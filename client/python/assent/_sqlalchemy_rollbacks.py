@@ -20,6 +20,7 @@ from ._local import check_other_connection, enlisted, find_markers, finish_resul
 from ._missed_rows import forget_transaction, transactions
 from ._savepoints import Effect, Span, find_scope, record_effect
 from ._scope import Block, Enclosing, Scope, current, warn_once
+from ._sql_text import read_start
 from ._sqlalchemy_hooks import (
     create_server,
     describe_engine,
@@ -307,10 +308,10 @@ for method_name in "refresh", "expire_all", "expunge_all":
 
 @event.listens_for(Mapper, "refresh", raw=True)
 def check_reload(state: Any, context: Any, names: object) -> None:
-    """The object still counts as modified, but has the values of its row."""
-    is_dropped = state.modified and not names and getattr(context, "populate_existing", False)
+    """The object still counts as modified, but has the values of its row.  An update() has no context."""
+    is_dropped = state.modified and not names and getattr(context, "populate_existing", context is None)
     if is_dropped and isinstance(scope := current.get(), Block) and scope.is_open:
-        scope.warn_before_commit(DROPPED.format("populate_existing"))
+        scope.warn_before_commit(DROPPED.format("an update()" if context is None else "populate_existing"))
 
 
 @functools.cache
@@ -329,7 +330,7 @@ def record_write(connection: Connection, cursor: Any, sql: str, parameters: obje
     if scope is not None:
         follow_statement(connection, driver, lambda: describe_engine(connection.engine), sql, is_write)
     if not is_write:
-        is_empty_write = cursor.rowcount == 0 and sql.lstrip()[:6].lower() in ("update", "delete")
+        is_empty_write = cursor.rowcount == 0 and read_start(sql, 6) in ("update", "delete")
         if is_empty_write and connection.dialect.name in ("mysql", "mariadb") and (markers := find_markers(driver)):
             markers.statements += 1  # the server counts statements, not rows
         return

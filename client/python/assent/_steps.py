@@ -38,6 +38,7 @@ from ._scope import (
     check_inner_block,
     current,
     enter_scope,
+    get_handler_scope,
     get_transaction,
     log,
     warn_once,
@@ -481,7 +482,7 @@ class Steps:
             )
         execution = Execution(self, declaration, bind_arguments(declaration, args, options))
         call = Call(xid="", branch=BaseTransaction._draw_step_branch(), op="try")
-        record_commit = check_inner_block(f"the database of the step {declaration.name}")
+        record_commit = check_inner_block(name := f"the database of the step {declaration.name}")
         with enter_scope(StepScope(scope, call)):
             async with open_handle(declaration.database) as handle, contextlib.AsyncExitStack() as stack:
                 work = await open_work(declaration, handle)
@@ -499,6 +500,8 @@ class Steps:
                 check_losses(block)
                 await local.verify_open()
         record_commit()
+        if (handler := get_handler_scope()) is not None:  # this step has no guard row
+            handler.record_write(name)
 
     async def _run_callback(self, declaration: Declaration, call: Call, deadline: float | None = None) -> None:
         for _ in range(STALE_ATTEMPTS - 1):

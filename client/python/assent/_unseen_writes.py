@@ -17,7 +17,7 @@ from ._commit_order import Locks
 from ._database import Database
 from ._savepoints import find_scope
 from ._scope import Block, current, warn_once, warn_or_refuse
-from ._sql_text import calls_routine, strip_values
+from ._sql_text import calls_routine, read_start, strip_values
 
 if TYPE_CHECKING:
     from ._local import Local
@@ -273,7 +273,7 @@ class TableUsage:
 
     async def check_contention(self, database: Database, sql: str) -> None:
         """In a joined request, before a statement.  Only the tables that earlier requests have overwritten matter."""
-        if self._tables.policy == "allow" or sql.lstrip()[:6].lower() != "select":
+        if self._tables.policy == "allow" or read_start(sql, 6) != "select":
             return
         text = sql.lower()
         for resource, table in overwritten_tables - (reported_tables if self._tables.policy == "warn" else set()):

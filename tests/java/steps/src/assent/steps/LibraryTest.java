@@ -812,6 +812,14 @@ class LibraryTest {
     }
 
     @Test
+    void aStepWhoseUrlsAreEmptyIsReported() {
+        for (String undo : List.of(s.url, "")) {
+            assertEquals(undo.isEmpty(), StepsTest.collectWarnings("assent.client", "This may be", () ->
+                    CLIENT.saga("empty").step(Step.of("grant", "", 30).compensate(undo))).toString().contains("empty URLs"));
+        }
+    }
+
+    @Test
     void aStringBuilderIsComparedByItsText() {
         assertTrue(Comparison.isSame(new StringBuilder("a"), new StringBuilder("a")));
         assertFalse(Comparison.isSame(new StringBuilder("a"), new StringBuilder("b")));
