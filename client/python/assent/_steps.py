@@ -500,8 +500,8 @@ class Steps:
                 check_losses(block)
                 await local.verify_open()
         record_commit()
-        if (handler := get_handler_scope()) is not None:  # this step has no guard row
-            handler.record_write(name)
+        if (handler := get_handler_scope()) is not None and handler.is_repeated:  # this step has no guard row
+            warn_once(handler.REPEATED.format(name))
 
     async def _run_callback(self, declaration: Declaration, call: Call, deadline: float | None = None) -> None:
         for _ in range(STALE_ATTEMPTS - 1):
