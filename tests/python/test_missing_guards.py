@@ -16,6 +16,7 @@ import pytest
 import requests
 import servers
 import sqlalchemy
+import sqlalchemy.ext.horizontal_shard
 import werkzeug.exceptions
 from processes import until
 from stacks import expect_report
@@ -293,4 +294,20 @@ def test_a_get_to_another_name_of_a_listed_service(assent_client, caplog, host, 
 def test_a_consumer_that_is_named_after_its_script(connection, caplog, name, report):
     _call_sites.check_name.cache_clear()
     with expect_report(report, "use a constant name", caplog), UNSIGNED.consume(connection, {"id": "1"}, consumer=name):
+        pass
+
+
+def test_a_loop_over_names_may_be_resumed_by_a_redelivery(connection, caplog):
+    message_id = secrets.token_hex(8)
+    with expect_report("", "another name", caplog):
+        for names in ["credit"], ["credit", "levy"]:
+            headers = {"id": message_id.encode().decode()}
+            for name in names:
+                with UNSIGNED.consume(connection, headers, consumer=name):
+                    pass
+
+
+def test_a_sharded_session_is_refused():
+    session = sqlalchemy.ext.horizontal_shard.ShardedSession(int, int, int)
+    with pytest.raises(TypeError, match="several databases"), UNSIGNED.enter(session, make_request("action", "order")):
         pass

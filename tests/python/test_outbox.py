@@ -228,6 +228,21 @@ def test_a_message_after_a_procedure_that_rolls_back_is_reported(run, mariadb, c
     run(test)
 
 
+@pytest.mark.parametrize("run", [Stack(Session, driver, "postgresql") for driver in ("psycopg", "psycopg2")], ids=str,
+                         indirect=True)
+def test_a_message_after_a_rollback_by_the_driver_is_reported(run, caplog):
+    async def test(sender):
+        for method, report in ("rollback", "logged"), ("cursor", ""):
+            with stacks.expect_report(report, "the driver's connection has ended", caplog):
+                async with sender.begin():
+                    await sender.layer.execute(f"insert into account values ('{secrets.token_hex(8)}', 0)")
+                    getattr(sender.layer.handle.connection().connection, method)()
+                    await sender.send("paid")
+        assert await sender.list_outcomes() == ["COMMITTED"] * 2
+
+    run(test)
+
+
 @pytest.mark.parametrize("run", [stacks.Stack(stacks.Session, "psycopg", "postgresql")], ids=str, indirect=True)
 def test_a_session_that_tasks_share_is_reported(run, caplog):
     async def send(sender, scope):

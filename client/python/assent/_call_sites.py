@@ -150,10 +150,12 @@ def check_name(consumer: str) -> None:
         warn_once(NAME_OF_PROCESS)
 
 
-def compare_name(call: Call, site: str, header: object) -> None:
+def compare_name(call: Call, site: str, header: object, verdict: str) -> None:
     """A loop over several names gets the same `header`, unlike a redelivery to another worker."""
     name, first = names.setdefault((call.xid, site), (call.branch, header))
-    if name != call.branch and first is not header:
+    if name == call.branch:  # the loop may begin again
+        names[call.xid, site] = name, header
+    elif first is not header and verdict == "RUN":
         warn_once(OTHER_NAME.format(site))
 
 
@@ -174,8 +176,8 @@ def note_entry(call: Call, verdict: str, header: object = None) -> None:
         with contextlib.suppress(Exception):  # another thread is changing a value, or it is too large to print
             values = {name: summary.repr(one) for name, one in variables if type(one) not in (bool, list, NoneType)}
     with entries_lock:
-        if header is not None and verdict == "RUN":
-            compare_name(call, site, header)
+        if header is not None:
+            compare_name(call, site, header, verdict)
         earlier = entries.get(key)
         if verdict == "RUN":
             entries[key] = Entry((*(earlier.sites if earlier else ()), site)[-SITES_MAX:], header, values)

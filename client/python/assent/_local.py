@@ -36,8 +36,8 @@ LATE_WRITE = (
     "the task, or start it in assent.outside() with a session of its own"
 )
 MISSED = (
-    "a block has added to or subtracted from no row of {}, but commits its other work: check the update's number of "
-    "rows, and let its error pass.  If it may match none, run it in assent.outside()"
+    "a block has added to or subtracted from no row of {}, or that update has failed, but commits its other work: "
+    "check the update's number of rows, and let its error pass.  If that is intended, run it in assent.outside()"
 )
 
 # By the id of the driver's connection, the transactions of blocks.

@@ -62,6 +62,7 @@ class OutsideTransaction:
     may_have_ended: bool = False  # it has called a procedure, or run DDL
     is_aborted: bool = False  # an error has rolled back its earlier statements
     has_failed_in_bulk: bool = False  # which may have done so
+    is_ended_by_driver: bool = False  # after a write, and without SQLAlchemy's knowledge
     has_message: bool = False  # on MariaDB or MySQL
 
 

@@ -37,6 +37,10 @@ ABORTED = (
     "a transaction with a message has caught a deadlock or conflict that has rolled back its earlier writes and "
     "messages, but commits the rest: let that error pass, and repeat the entire transaction"
 )
+ENDED_BY_DRIVER = (
+    "the driver's connection has ended a transaction with a message early, so its writes and messages do not commit "
+    "together: call neither commit(), rollback() nor a set_*() method of the raw connection within it"
+)
 ENDED_BY_CALL = (
     "a message follows a procedure or statement that has ended the transaction, so it is sent apart from the earlier "
     "writes: leave both to the transaction, and let the procedure signal its error"
@@ -85,6 +89,8 @@ class Pending:
                 warn_once(ABORTED)
             if known.has_failed_in_bulk:
                 warn_once(FAILED_IN_BULK)
+            if known.is_ended_by_driver:
+                warn_once(ENDED_BY_DRIVER)
             tables, known.missed = known.missed.list_tables(), MissedRows()
             for table in tables:
                 if (scope := current.get()) is None or not scope.is_deliberate:

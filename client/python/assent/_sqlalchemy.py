@@ -346,6 +346,8 @@ async def open_sqlalchemy(handle: Any) -> Local:
     target = getattr(target, "sync_session", None) or getattr(target, "sync_connection", None) or target
     if not isinstance(target, Connection | Session):
         raise TypeError(f"SQLAlchemy's {type(handle).__name__} is not supported: pass a session or an open connection")
+    if ("sqlalchemy", "ShardedSession") in list_classes(target):
+        raise TypeError("a ShardedSession has several databases: pass a session or connection for each of them")
     try:
         bind = target.get_bind() if isinstance(target, Session) else target
     except exc.UnboundExecutionError as error:

@@ -17,7 +17,7 @@ from . import _sqlalchemy_overwrites  # noqa: F401  (for its listeners)
 from ._foreign import has_written, is_insert
 from ._handler import identify_caller
 from ._local import check_other_connection, enlisted, find_markers, finish_results, follow_statement
-from ._missed_rows import forget_transaction, transactions
+from ._missed_rows import forget_transaction, get_outside_transaction, transactions
 from ._savepoints import Effect, Span, find_scope, record_effect
 from ._scope import Block, Enclosing, Scope, current, warn_once
 from ._sql_text import read_start
@@ -342,6 +342,16 @@ def record_write(connection: Connection, cursor: Any, sql: str, parameters: obje
         record_effect(scope, Effect("write" if is_member else "foreign write", description, connection))
     elif not is_member:
         record_writer(connection.get_transaction())
+
+
+@event.listens_for(Engine, "before_cursor_execute")
+def check_continuation(connection: Connection, *details: object) -> None:
+    """psycopg2's set_client_encoding() rolls back, for example, and its next statement begins another transaction."""
+    if connection.dialect.name == "postgresql" and writers.get() and not connection.invalidated:
+        driver, transaction = connection.connection.driver_connection, connection.get_transaction()
+        is_idle = getattr(getattr(driver, "info", None), "transaction_status", None) == 0  # libpq's PQTRANS_IDLE
+        if is_idle and transaction is not None and any(writer() is transaction for writer, _ in writers.get()):
+            get_outside_transaction(driver).is_ended_by_driver = True
 
 
 @event.listens_for(Engine, "begin")

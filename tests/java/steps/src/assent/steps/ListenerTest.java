@@ -174,6 +174,21 @@ class ListenerTest {
     }
 
     @Test
+    void aLoopOverNamesMayBeResumedByARedelivery() throws Exception {
+        Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL));
+        guard.createTable();
+        String id = UUID.randomUUID().toString();
+        assertEquals(List.of(), collectWarnings("assent.client", "This may be", () -> {
+            for (List<String> names : List.of(List.of("credit"), List.of("credit", "levy"))) {
+                String header = new String(id);
+                for (String name : names) {
+                    guard.consumeMessage(name, any -> header, (connection, call) -> { });
+                }
+            }
+        }));
+    }
+
+    @Test
     void aNameWithTheIdOfItsProcessIsReported() throws Exception {
         Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL));
         guard.createTable();

@@ -68,7 +68,7 @@ final class CallSites {
         if (!LocalTransaction.passToStarter(entry) && entry.mistake() != null) {
             warnOnce(entry.mistake());
         }
-        if (isDelivery && verdict == Verdict.RUN && hasOtherName(call, site)) {
+        if (isDelivery && hasOtherName(call, site) && verdict == Verdict.RUN) {
             warnOnce("the consumer at " + site + " handles a redelivered message again, under another name. Give it the same "
                     + "name in all its threads, processes and queues");
         }
@@ -132,8 +132,9 @@ final class CallSites {
 
     /** A loop over several names passes the same string as the id, unlike a redelivery to another thread. */
     private static synchronized boolean hasOtherName(Call call, String site) {
-        Call first = DELIVERIES.putIfAbsent(List.of(call.xid(), site), call);
-        return first != null && !first.branch().equals(call.branch()) && first.xid() != call.xid();
+        Call first = DELIVERIES.merge(List.of(call.xid(), site), call,
+                (earlier, same) -> earlier.branch().equals(call.branch()) ? call : earlier);
+        return !first.branch().equals(call.branch()) && first.xid() != call.xid();
     }
 
     /** Describes a repetition that seems to be other work, and otherwise returns null. */
