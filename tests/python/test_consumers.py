@@ -310,8 +310,14 @@ def test_a_reload_that_drops_a_change_is_reported(run_consumer, caplog):
                     if flushes:
                         session.flush()
                     session.refresh(row) if method == "refresh" else getattr(session, method)()
+        for name, report in ("balance", "logged"), ("id", ""):
+            with expect_report(report, "refresh() has dropped", caplog):
+                async with consume(guard, layer, secrets.token_hex(8)):
+                    await layer.execute(f"update account set balance = balance + 1 where id = '{account}'")
+                    (row := session.get(stacks.Account, account)).balance += 10
+                    session.refresh(row, [name])
 
-    assert run_consumer(test) == 36
+    assert run_consumer(test) == 48
 
 
 @pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "psycopg", "postgresql")], ids=str)

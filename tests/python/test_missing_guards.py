@@ -104,6 +104,18 @@ def test_a_success_before_the_guard(caplog, op, status, report):
         assert app.test_client().post("/", headers=make_request(op, "order").headers).status_code == status
 
 
+def test_an_exception_that_a_view_of_flask_returns_rolls_back(sqlite):
+    def debit(request):
+        with sqlalchemy.orm.Session(engine) as session, UNSIGNED.enter(session, request):
+            session.execute(sqlalchemy.text("insert into account values ('declined', 0)"))
+            return werkzeug.exceptions.Conflict("daily limit")
+
+    app, engine = flask.Flask(__name__), sqlalchemy.create_engine("sqlite://", creator=sqlite.connect)
+    app.post("/")(assent.flask.participant(debit))
+    assert app.test_client().post("/", headers=make_request("action", "declined").headers).status_code == 409
+    assert not sqlite.run("select 1 from account where id = 'declined'")
+
+
 @pytest.mark.parametrize("attempt, report", [("0", ""), ("1", "logged")])
 def test_a_repeated_call_that_writes_without_a_guard(caplog, attempt, report):
     app, engine = flask.Flask(__name__), sqlalchemy.create_engine("sqlite://")

@@ -9,7 +9,7 @@ import weakref
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from sqlalchemy import Connection, Engine, NestedTransaction, RootTransaction, event
+from sqlalchemy import Connection, Engine, NestedTransaction, RootTransaction, event, inspect
 from sqlalchemy.engine import ExceptionContext
 from sqlalchemy.orm import Mapper, Session, SessionTransaction, SessionTransactionOrigin
 
@@ -286,6 +286,14 @@ for method_name in {"close", "reset"} & vars(Session).keys():
     setattr(Session, method_name, wrap_close(vars(Session)[method_name]))
 
 
+def is_changed(session: Session, instance: Any, names: object) -> bool:
+    """In one of these attributes, if there are any.  An iterator of names must stay unread."""
+    if not names:
+        return session.is_modified(instance)
+    attributes = (one for one in inspect(instance).attrs if isinstance(names, list | tuple | set) and one.key in names)
+    return any(one.history.has_changes() for one in attributes)
+
+
 def wrap_reload(original: Callable[..., None]) -> Callable[..., None]:
     """The event `expire` follows the loss of the changes.  `expire()` of one object is the way to discard them."""
 
@@ -293,9 +301,9 @@ def wrap_reload(original: Callable[..., None]) -> Callable[..., None]:
     def reload(session: Session, /, *args: Any, **options: Any) -> None:
         scope, caller = current.get(), sys._getframe().f_back  # SQLAlchemy's own close() calls expunge_all()
         is_own = caller is not None and caller.f_globals.get("__name__") == Session.__module__
-        if isinstance(scope, Block) and scope.is_open and not is_own and len(args) < 2 and not options.get(NAMES):
-            changed = session.dirty
-            if any(one in changed and session.is_modified(one) for one in args or changed):
+        if isinstance(scope, Block) and scope.is_open and not is_own:
+            changed, names = session.dirty, args[1] if len(args) > 1 else options.get(NAMES)
+            if any(one in changed and is_changed(session, one, names) for one in args[:1] or changed):
                 scope.warn_before_commit(DROPPED.format(f"{original.__name__}()"))
         original(session, *args, **options)
 

@@ -8,6 +8,7 @@ import flask
 
 from . import Refused, Request
 from ._call import read_wsgi_target
+from ._error_responses import read_status
 from ._handler import FinalResponse, Handler, wrap_view
 from ._propagation import REFUSAL_HEADER
 from ._scope import watch_wsgi_call
@@ -24,9 +25,12 @@ def read_request() -> Request:
 
 
 def _describe_response(result: Any) -> tuple[int, object]:
-    """A view returns a body, or a tuple with a body and a status or headers.  It may leave that to a decorator."""
+    """A view returns a body, or a tuple with a body and a status or headers.  It may leave that to a decorator.
+
+    The body may be a response, or one of Werkzeug's exceptions.
+    """
     body, *rest = result if isinstance(result, tuple) and result else (result,)
-    status = getattr(body, "status_code", 200)
+    status = (read_status(body) or 500) if isinstance(body, Exception) else getattr(body, "status_code", 200)
     if rest and isinstance(rest[0], int | str | bytes):
         status = flask.Response(status=rest[0].decode() if isinstance(rest[0], bytes) else rest[0]).status_code
     if hasattr(body, "get_data"):

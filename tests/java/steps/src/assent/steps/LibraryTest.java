@@ -44,6 +44,8 @@ import jakarta.persistence.Version;
 import jakarta.transaction.RollbackException;
 import java.net.HttpURLConnection;
 import java.net.URI;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
 import java.sql.Connection;
 import java.sql.DriverManager;
 import java.sql.SQLException;
@@ -245,6 +247,14 @@ class LibraryTest {
         }
 
         public void unrate(int script, Properties tariff, List<Quote> quotes) {
+        }
+
+        @SagaStep(compensate = "unswipe")
+        public void swipe(int script, ByteBuffer card) {
+            Shop.runScript(script);
+        }
+
+        public void unswipe(int script, ByteBuffer card) {
         }
 
         @SagaStep(compensate = "refund")
@@ -816,6 +826,14 @@ class LibraryTest {
         for (String undo : List.of(s.url, "")) {
             assertEquals(undo.isEmpty(), StepsTest.collectWarnings("assent.client", "This may be", () ->
                     CLIENT.saga("empty").step(Step.of("grant", "", 30).compensate(undo))).toString().contains("empty URLs"));
+        }
+    }
+
+    @Test
+    void aLostByteOrderIsReported() {
+        for (ByteOrder order : List.of(ByteOrder.BIG_ENDIAN, ByteOrder.LITTLE_ENDIAN)) {
+            assertEquals(order == ByteOrder.BIG_ENDIAN ? 0 : 1, StepsTest.collectWarnings("assent.spring", "This may be",
+                    () -> s.run(true, () -> steps.swipe(store(write), ByteBuffer.allocate(2).order(order)))).size());
         }
     }
 

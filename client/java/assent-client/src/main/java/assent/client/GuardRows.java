@@ -155,7 +155,7 @@ final class GuardRows {
     void markFinished() throws SQLException {
         if (!replaceState(-targetState(), targetState(), "")) {
             throw new SQLException("the local transaction of branch " + call.branch() + " of " + call.xid()
-                    + " was rolled back before its work had finished");
+                    + " was rolled back before its work had finished, or that work has switched to another schema or database");
         }
     }
 

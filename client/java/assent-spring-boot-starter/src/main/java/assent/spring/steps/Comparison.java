@@ -3,6 +3,7 @@ package assent.spring.steps;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
+import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
@@ -63,6 +64,10 @@ public final class Comparison {
         }
         if (value != copy && losesFields(value, copy)) {
             visitor.accept(new Loss("the fields of a class that is a collection or map. Pass a record that contains one"));
+        }
+        if (value instanceof ByteBuffer bytes && copy instanceof ByteBuffer other
+                && (bytes.order() != other.order() || bytes.position() != other.position())) {
+            visitor.accept(new Loss("the byte order or position of a ByteBuffer. Pass its values, or a byte[]"));
         }
         if (value instanceof Properties all && all.stringPropertyNames().stream().anyMatch(name -> !all.containsKey(name))) {
             visitor.accept(new Loss("the defaults of its Properties. Pass a map with all values"));
