@@ -323,3 +323,9 @@ def test_a_sharded_session_is_refused():
     session = sqlalchemy.ext.horizontal_shard.ShardedSession(int, int, int)
     with pytest.raises(TypeError, match="several databases"), UNSIGNED.enter(session, make_request("action", "order")):
         pass
+
+
+@pytest.mark.parametrize("other, expected", [(assent.Refused("full"), assent.Refused), (KeyError(), ExceptionGroup)])
+def test_the_refusals_of_a_task_group_are_a_refusal(connection, other, expected):
+    with pytest.raises(expected), UNSIGNED.enter(connection, make_request("action", "order")):
+        raise ExceptionGroup("tasks", [assent.Refused("no funds"), other])

@@ -527,3 +527,18 @@ def test_a_write_by_the_process_of_a_pool_is_logged(postgresql, assent_node):
                 with client.transaction(strict="all", timeout_ms=600_000), declare():
                     assert ("a pool's process" in call(run_and_collect_warnings, (url, sql.format(account)))) == is_logged
     assert postgresql.balance(account) == 4
+
+
+@pytest.mark.parametrize("fails, report", [(True, "logged"), (False, "")])
+def test_a_write_of_a_thread_on_the_connection_of_a_failed_block_is_logged(postgresql, caplog, fails, report):
+    postgresql.run(f"insert into account values ('{(account := secrets.token_hex(8))}', 0)")
+    with contextlib.closing(postgresql.connect()) as connection, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        connection.autocommit, ended = True, threading.Event()
+        with contextlib.suppress(KeyError), assent.Guard(key=None).enter(connection, make_request("action", account)):
+            late = pool.submit(lambda: ended.wait(60) and connection.execute(UPDATE.format(account)))
+            if fails:
+                raise KeyError
+        with stacks.expect_report(report, "after that has failed", caplog):
+            ended.set()
+            late.result()
+    assert postgresql.balance(account) == 1

@@ -25,9 +25,9 @@ KEPT = (
 )
 
 
-def check_at_end(block: Block) -> None:
+def check_at_end(block: Block, may_refuse: bool) -> None:
     if any(effect.kind in ("write", "step", "request") for effect in block.effects[-1]):
-        warn_or_refuse(block, KEPT)
+        warn_or_refuse(block if may_refuse else None, KEPT)
 
 
 def write(original: Callable[..., Any], *args: Any, **options: Any) -> Any:
@@ -36,8 +36,9 @@ def write(original: Callable[..., Any], *args: Any, **options: Any) -> Any:
         # A middleware's frame also surrounds the view, so only the nearest callers count.
         frames = itertools.islice(traceback.walk_stack(sys._getframe()), 6)
         callers = [f"{frame.f_globals.get('__name__')}.{frame.f_code.co_name}" for frame, _ in frames]
-        if CACHED_SESSION in callers or not any(caller.startswith(INCIDENTAL_MODULES) for caller in callers):
-            block.final_checks[KEPT] = functools.partial(check_at_end, block)
+        is_own = not any(caller.startswith(INCIDENTAL_MODULES) for caller in callers)
+        if is_own or CACHED_SESSION in callers:
+            block.final_checks[KEPT, is_own] = functools.partial(check_at_end, block, is_own)
     return original(*args, **options)
 
 

@@ -31,6 +31,10 @@ OTHER_CONNECTION = (
     "a block writes through a driver's connection that is not part of it, so no rollback undoes that write and a "
     f"repetition makes it again: use the block's connection or join this one first, {REMEDY}"
 )
+AFTER_FAILURE = (
+    "a thread writes on the connection of its block after that has failed, so the rollback does not undo that write: "
+    "wait for the thread within the block, also after a timeout"
+)
 SHARED_CONNECTION = (
     "a thread or task that is outside a block writes on that block's connection, so the block's rollback would undo "
     "its write: give each request a connection of its own, as from a pool"
@@ -50,10 +54,12 @@ def check_statement(owner: Any, sql: object, result: object) -> None:
     if scope is None and not consumers and not enlisted:
         return
     connection = owner.connection if is_cursor else owner._proxy or owner
+    origin = None if scope is None else scope.get_origin()
+    is_late = origin is not None and any(connection is one for one in origin.abandoned)
     if is_member := id(connection) in enlisted:
         is_doubtful = scope is None or (type(scope) is Scope and scope.block is None)
     else:
-        is_doubtful = scope.is_open if isinstance(scope, Block) else bool(consumers)
+        is_doubtful = is_late or (scope.is_open if isinstance(scope, Block) else bool(consumers))
     if not is_doubtful or not is_direct_call():  # first, because reading a cursor's result is slow
         return
     if is_cursor:
@@ -62,7 +68,9 @@ def check_statement(owner: Any, sql: object, result: object) -> None:
         is_write = bool(WRITE.match(read_start(str(sql)))) and result not in ("UPDATE 0", "DELETE 0")
     if not is_write or is_incidental():
         return
-    if is_member or isinstance(scope, Block):
+    if is_late and not is_member:
+        warn_once(AFTER_FAILURE)
+    elif is_member or isinstance(scope, Block):
         warn_once(SHARED_CONNECTION if is_member else OTHER_CONNECTION)
     else:
         check_consumer_write("a driver's connection")

@@ -312,6 +312,8 @@ class GuardedBlock:
                 scope.abandoned += local.list_handles()
                 if verdict == "RUN" and isinstance(error, Exception) and not self._may_have_escaped:
                     await self._check_early_end(error)
+                if isinstance(error, ExceptionGroup) and all(isinstance(one, Refused) for one in error.exceptions):
+                    raise error.exceptions[0] from error  # of a TaskGroup; a framework would respond with 500
                 raise
             if scope.failure:
                 raise Error("CONFLICT", scope.failure)

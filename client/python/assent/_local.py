@@ -228,9 +228,8 @@ class Local:
 
     def list_handles(self) -> list[object]:
         """The objects that the block's tasks must no longer use once it has failed."""
-        if not self.database.is_async:
-            return []
-        watch_connection(self.database.connection)
+        if self.database.is_async:
+            watch_connection(self.database.connection)
         return [self.database.connection]
 
     def is_active(self) -> bool:

@@ -353,7 +353,7 @@ async def open_sqlalchemy(handle: Any) -> Local:
     except exc.UnboundExecutionError as error:
         raise ValueError("the session has no default bind: for XA or AT, see assent.sqlalchemy.begin()") from error
     if bind.dialect.is_async and is_blocking.get():
-        raise TypeError("an asyncio connection needs AsyncClient or AsyncGuard")
+        raise TypeError("an asyncio connection needs AsyncClient or AsyncGuard, and AsyncOutbox for a message")
     if handler := current_handler.get():
         await handler.commit_early(identify_database(bind.engine))
     if target in blocks:

@@ -250,6 +250,21 @@ class OutboxTest {
         assertTrue(warnings.toString().contains(text), warnings.toString());
     }
 
+    static final class Refund {
+        public final int order = 7;
+        private final long cents = 30;
+
+        public long cents() {
+            return cents;
+        }
+    }
+
+    @Test
+    void aFieldThatJacksonOmitsCausesAWarning() {
+        assertWarning("lacks its field cents", OwnPool.class, "bank-a",
+                (pool, outbox) -> commit(new JdbcTransactionManager(pool), () -> outbox.send(url, key, new Refund())));
+    }
+
     @Test
     void aFailedIncrementBesideAMessageCausesAWarning() {
         assertWarning("a row of account has failed", OwnPool.class, "bank-a",

@@ -62,7 +62,7 @@ final class LocalScope implements TransactionSynchronization {
         if (OwnSql.find() == OwnSql.GUARD) {
             savepoints.noteGuardStatement();
         }
-        boolean mayFailLater = statement.getFetchSize() != 0; // when its rows are fetched, or it is closed
+        boolean mayFailLater = statement.getFetchSize() != 0 && !Jdbc.startsWithWrite(sql); // in a fetch, or in close()
         failed = mayFailLater ? connection : failed;
         if (!hasSavepoint && sql != null) {
             markIfNeeded(connection, sql, mayFailLater);

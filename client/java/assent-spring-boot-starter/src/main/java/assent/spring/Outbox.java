@@ -46,6 +46,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     private final DataSource dataSource;
     private final JdbcTemplate jdbc;
     private final DoubtPolicy doubts = new DoubtPolicy(LOG);
+    private final OmittedFields omissions = new OmittedFields();
     private volatile ApplicationContext context;
     private volatile Unlocked unlocked = Unlocked.WARN;
     private volatile SingletonSupplier<Function<Object, String>> json = SingletonSupplier.of(() -> Payload::writeJson);
@@ -55,7 +56,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
 
     /** {@code resource} is the name under which the database of {@code dataSource} is registered. */
     public Outbox(AssentClient client, String resource, DataSource dataSource) {
-        this.writer = new OutboxWriter(client, resource, payload -> json.obtain().apply(payload));
+        this.writer = new OutboxWriter(client, resource, payload -> omissions.check(payload, json.obtain().apply(payload)));
         this.dataSource = dataSource instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : dataSource;
         this.jdbc = new JdbcTemplate(this.dataSource);
     }
