@@ -36,6 +36,7 @@ def foreign():
 @pytest.fixture
 def own():
     with nodes.Cluster(BUILD) as cluster:
+        identify(cluster.nodes[0])  # until then, a client does not count it
         yield cluster.nodes[0]
 
 
