@@ -348,7 +348,8 @@ def test_an_update_that_drops_a_change_is_reported(run_consumer, caplog):
     assert run_consumer(test) == 12
 
 
-@pytest.mark.parametrize("stack", [stack for stack in STACKS.args[1] if stack.layer is not stacks.Driver], ids=str)
+@pytest.mark.parametrize("stack", [stack for stack in STACKS.args[1] if stack.layer is not stacks.Driver
+                                   or stack.driver not in ("asyncpg", "sqlite3")], ids=str)  # these report no such miss
 def test_a_comment_does_not_hide_an_update_of_no_row(run_consumer, caplog):
     async def test(layer, guard, account):
         with expect_report("logged", "subtracted from no row", caplog):

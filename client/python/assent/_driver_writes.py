@@ -54,9 +54,10 @@ def check_statement(owner: Any, sql: object, result: object) -> None:
     if scope is None and not consumers and not enlisted:
         return
     connection = owner.connection if is_cursor else owner._proxy or owner
-    origin = None if scope is None else scope.get_origin()
+    is_member = id(connection) in enlisted
+    origin = None if is_member or scope is None else scope.get_origin()
     is_late = origin is not None and any(connection is one for one in origin.abandoned)
-    if is_member := id(connection) in enlisted:
+    if is_member:
         is_doubtful = scope is None or (type(scope) is Scope and scope.block is None)
     else:
         is_doubtful = is_late or (scope.is_open if isinstance(scope, Block) else bool(consumers))
@@ -68,7 +69,7 @@ def check_statement(owner: Any, sql: object, result: object) -> None:
         is_write = bool(WRITE.match(read_start(str(sql)))) and result not in ("UPDATE 0", "DELETE 0")
     if not is_write or is_incidental():
         return
-    if is_late and not is_member:
+    if is_late:
         warn_once(AFTER_FAILURE)
     elif is_member or isinstance(scope, Block):
         warn_once(SHARED_CONNECTION if is_member else OTHER_CONNECTION)

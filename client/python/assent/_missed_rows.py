@@ -6,7 +6,7 @@ import re
 import sys
 from typing import Any
 
-from ._database import DUPLICATE_ERRORS, MAY_INSERT_IN_BULK, list_classes
+from ._database import DUPLICATE_ERRORS, FAILED_IN_BULK, MAY_INSERT_IN_BULK, list_classes
 from ._foreign import query, read_error_code
 from ._scope import warn_once
 from ._sql_text import read_start
@@ -17,6 +17,14 @@ MYSQL_ABORTED = 1213, 1020  # a deadlock, and a conflict under MariaDB's innodb_
 COMMITTING = re.compile(  # on MySQL
     r"(?:alter|(?:analyze|check|lock|repair)\s+tables?|begin(?!\s+not)|commit|(?:create|drop)(?!\s+temporary)|flush|grant"
     r"|optimize|rename|revoke|start\s+transaction|truncate)\b"
+)
+ABORTED = (
+    "a transaction with a message has caught a deadlock or conflict that has rolled back its earlier writes and "
+    "messages, but commits the rest: let that error pass, and repeat the entire transaction"
+)
+ENDED_BY_DRIVER = (
+    "the driver's connection has ended a transaction with a message early, so its writes and messages do not commit "
+    "together: call neither commit(), rollback() nor a set_*() method of the raw connection within it"
 )
 EARLY_COMMIT = (
     "a statement such as CREATE or ANALYZE TABLE has committed a message early, so it is sent even if the rest of its "
@@ -60,9 +68,7 @@ class OutsideTransaction:
 
     missed: MissedRows = dataclasses.field(default_factory=MissedRows)
     may_have_ended: bool = False  # it has called a procedure, or run DDL
-    is_aborted: bool = False  # an error has rolled back its earlier statements
-    has_failed_in_bulk: bool = False  # which may have done so
-    is_ended_by_driver: bool = False  # after a write, and without SQLAlchemy's knowledge
+    losses: set[str] = dataclasses.field(default_factory=set)  # the warnings for a commit with a message
     has_message: bool = False  # on MariaDB or MySQL
 
 
@@ -91,9 +97,9 @@ def is_inserting_in_bulk(driver: Any) -> bool:
 def note_outside_result(driver: object, sql: object, has_written: bool | None) -> None:
     if has_written is None and (error := sys.exception()):  # also that of a fetch, which has no statement
         if (code := read_error_code(error)) in MYSQL_ABORTED:
-            get_outside_transaction(driver).is_aborted = True
+            get_outside_transaction(driver).losses.add(ABORTED)
         elif (code,) in DUPLICATE_ERRORS and is_inserting_in_bulk(driver):
-            get_outside_transaction(driver).has_failed_in_bulk = True
+            get_outside_transaction(driver).losses.add(FAILED_IN_BULK)
     if not isinstance(sql, str):
         return
     verb, known = read_start(sql, 32), transactions.get(id(driver))

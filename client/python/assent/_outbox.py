@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from ._blocking import is_blocking, make_blocking, run
 from ._call import Call
-from ._database import FAILED_IN_BULK, Database, MySql, PostgreSql, list_classes
+from ._database import Database, MySql, PostgreSql, list_classes
 from ._errors import Error, OutcomeUnknown
 from ._local import enlisted
 from ._missed_rows import MissedRows, get_outside_transaction
@@ -33,14 +33,6 @@ if TYPE_CHECKING:
     from ._client import AsyncClient, BaseClient, Client
 
 NO_TRANSACTION = "send() needs an open transaction, but the connection commits each statement by itself"
-ABORTED = (
-    "a transaction with a message has caught a deadlock or conflict that has rolled back its earlier writes and "
-    "messages, but commits the rest: let that error pass, and repeat the entire transaction"
-)
-ENDED_BY_DRIVER = (
-    "the driver's connection has ended a transaction with a message early, so its writes and messages do not commit "
-    "together: call neither commit(), rollback() nor a set_*() method of the raw connection within it"
-)
 ENDED_BY_CALL = (
     "a message follows a procedure or statement that has ended the transaction, so it is sent apart from the earlier "
     "writes: leave both to the transaction, and let the procedure signal its error"
@@ -85,12 +77,8 @@ class Pending:
         if (self.tables or self.prepared) and id(self.database.connection) not in enlisted:
             check_sent_messages(hooks, own)
             known = get_outside_transaction(self.database.connection)
-            if known.is_aborted:
-                warn_once(ABORTED)
-            if known.has_failed_in_bulk:
-                warn_once(FAILED_IN_BULK)
-            if known.is_ended_by_driver:
-                warn_once(ENDED_BY_DRIVER)
+            for loss in sorted(known.losses):
+                warn_once(loss)
             tables, known.missed = known.missed.list_tables(), MissedRows()
             for table in tables:
                 if (scope := current.get()) is None or not scope.is_deliberate:

@@ -17,7 +17,7 @@ from . import _sqlalchemy_overwrites  # noqa: F401  (for its listeners)
 from ._foreign import has_written, is_insert
 from ._handler import identify_caller
 from ._local import check_other_connection, enlisted, find_markers, finish_results, follow_statement
-from ._missed_rows import forget_transaction, get_outside_transaction, transactions
+from ._missed_rows import ENDED_BY_DRIVER, forget_transaction, get_outside_transaction, transactions
 from ._savepoints import Effect, Span, find_scope, record_effect
 from ._scope import Block, Enclosing, Scope, current, warn_once
 from ._sql_text import read_start
@@ -359,7 +359,7 @@ def check_continuation(connection: Connection, *details: object) -> None:
         driver, transaction = connection.connection.driver_connection, connection.get_transaction()
         is_idle = getattr(getattr(driver, "info", None), "transaction_status", None) == 0  # libpq's PQTRANS_IDLE
         if is_idle and transaction is not None and any(writer() is transaction for writer, _ in writers.get()):
-            get_outside_transaction(driver).is_ended_by_driver = True
+            get_outside_transaction(driver).losses.add(ENDED_BY_DRIVER)
 
 
 @event.listens_for(Engine, "begin")

@@ -111,9 +111,9 @@ def open_session(database: Any) -> Any:
 
 def list_session_listeners(database: Any) -> list[object]:
     """Those of the application that can change what a statement of a new session affects."""
-    if not (names := list_class_names(database)):
+    if not list_class_names(database):
         return []
-    opened = database() if names & {"sessionmaker", "async_sessionmaker"} else open_session(database)
+    opened = open_session(database)
     events = getattr(opened, "sync_session", opened).dispatch
     listeners = (inspect.unwrap(one) for one in (*events.do_orm_execute, *events.before_flush, *events.after_begin))
     return [one for one in listeners if not str(getattr(one, "__module__", "")).startswith(f"{__package__}.")]
