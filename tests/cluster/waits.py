@@ -127,6 +127,7 @@ def a_login_sees_its_namespace_and_owns_what_it_begins(cluster: Cluster) -> None
     def send(path: str, body: dict[str, Any], **headers: str) -> int:
         return int(node.request("POST", f"/api/v1{path}", body, login | {k.replace("_", "-"): v for k, v in headers.items()})[0])
 
+    until(lambda: node.request("GET", "/api/v1/whoami", None, login)[0] == 200, "the follower has applied the identity")
     assert send("/transactions/waits", {"xids": ["holder"]}) == 200
     assert send("/transactions/waits", {"xids": ["holder"]}, X_Assent_Namespace="bank") == 403
     assert post(cluster, "/transactions/waits", {"xids": ["holder"]}, "bank")["waits"] == []
