@@ -361,6 +361,37 @@ def test_a_comment_does_not_hide_an_update_of_no_row(run_consumer, caplog):
 
 
 @STACKS
+def test_an_update_that_adds_nothing_has_not_missed_its_row(run_consumer, caplog):
+    async def test(layer, guard, account):
+        with expect_report("", "no row", caplog):
+            async with consume(guard, layer, secrets.token_hex(8)):
+                for amount in 1, 0:
+                    await layer.execute(f"update account set balance = balance + {amount} where id = '{account}'")
+
+    assert run_consumer(test) == 1
+
+
+def test_a_synchronous_block_does_not_stop_its_event_loop_for_ever(postgresql, caplog):
+    async def credit(connection, before_commit):
+        with assent.Guard(key=None).consume(connection, {"id": secrets.token_hex(8)}, consumer="credits"):
+            connection.execute("update account set balance = balance + 1 where id = %s", [account])
+            await before_commit()
+
+    async def credit_twice(before_commit):
+        return await asyncio.gather(credit(first, before_commit), credit(second, before_commit), return_exceptions=True)
+
+    account = secrets.token_hex(8)
+    postgresql.run(f"insert into account values ('{account}', 0)")
+    with contextlib.closing(postgresql.connect()) as first, contextlib.closing(postgresql.connect()) as second:
+        with expect_report("", "the entire service stops", caplog):
+            assert asyncio.run(credit_twice(lambda: stacks.resolve(None))) == [None, None]
+        with expect_report("logged", "the entire service stops", caplog):
+            done, failure = asyncio.run(credit_twice(lambda: asyncio.sleep(0)))
+    assert done is None and "lock timeout" in str(failure)
+    assert postgresql.run(f"select balance from account where id = '{account}'")[0][0] == 3
+
+
+@STACKS
 def test_the_discarded_write_of_a_repetition_is_reported(run_consumer, caplog):
     async def test(layer, guard, account):
         miss = "update account set balance = 0 where id = 'missing'" + " returning id" * (layer.driver == "asyncpg")

@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import functools
 import importlib
+import itertools
 import secrets
 import threading
 import types
@@ -551,6 +552,32 @@ def test_an_update_of_a_row_that_was_read_during_another_transactions_change(cal
             assert has_read.wait(120)
         has_committed.set()
         second.result()
+
+
+@for_services("fastapi-psycopg", "fastapi-pymysql")
+@pytest.mark.parametrize("lock, report", [("", "logged"), (" for update", "")])
+def test_an_insert_that_follows_a_check_during_another_transactions_insert(caller, service, caplog, lock, report):
+    def redeem(_):
+        with service.engine.begin() as connection:
+            connection.exec_driver_sql(f"select 1 from account where id = '{next(locked)}'{lock}")
+            connection.exec_driver_sql("select count(*) from account where id = 'voucher'")
+            connection.exec_driver_sql(f"insert into account values ('{secrets.token_hex(8)}', 0)")
+
+    def order():
+        with caller.client.transaction(wait=90):
+            caller.http.post("/hook")
+
+    service.server.run(f"insert into account values ('{caller.account}0', 0), ('{caller.account}1', 0)")
+    service.then, locked = redeem, itertools.cycle([f"{caller.account}0", f"{caller.account}1"])
+    _unseen_writes.reported_tables.clear()
+    until(lambda: not service.server.list_prepared(), "no branch is prepared")
+    with expect_report("", "rely on a unique key", caplog):
+        order()
+        order()
+    with expect_report(report, "rely on a unique key", caplog), caller.client.transaction(wait=90):
+        caller.http.post("/hook")
+        with assent.outside(), concurrent.futures.ThreadPoolExecutor(1) as pool:
+            pool.submit(order).result()
 
 
 @for_services("fastapi-psycopg", "django-wsgi")

@@ -9,6 +9,9 @@ import socket
 import sqlite3
 import threading
 
+import django.http
+import django.test
+import django.urls
 import fastapi.testclient
 import flask
 import httpx
@@ -23,6 +26,7 @@ from stacks import expect_report
 from test_guard import UNSIGNED, get_status, make_request
 
 import assent
+import assent.django
 import assent.fastapi
 import assent.flask
 import assent.httpx
@@ -102,6 +106,39 @@ def test_a_success_before_the_guard(caplog, op, status, report):
     app.post("/")(assent.flask.participant(lambda request: ("no such order", status)))
     with expect_report(report, "without having entered the guard", caplog):
         assert app.test_client().post("/", headers=make_request(op, "order").headers).status_code == status
+
+
+@pytest.mark.parametrize("framework", ["flask", "fastapi", "django"])
+def test_a_success_of_a_middleware(connection, caplog, framework):
+    def handle(request: assent.fastapi.Incoming):
+        with UNSIGNED.enter(connection, request):
+            connection.execute("create table if not exists credit (amount int)")
+        return django.http.HttpResponse() if framework == "django" else ""
+
+    path, statuses = f"/{secrets.token_hex(8)}", [200, None, 503, 202, 200]
+    with contextlib.ExitStack() as stack:
+        if framework == "flask":
+            (app := flask.Flask(__name__)).post(path)(assent.flask.participant(handle))
+            app.before_request(lambda: statuses[0] and ("", statuses[0]))
+            client = app.test_client()
+        elif framework == "fastapi":
+            async def respond(request, call_next):
+                return fastapi.Response(status_code=statuses[0]) if statuses[0] else await call_next(request)
+
+            (app := fastapi.FastAPI()).post(path)(handle)
+            app.middleware("http")(respond)
+            client = fastapi.testclient.TestClient(app)
+        else:
+            urls = type("Urls", (), {"urlpatterns": [django.urls.path(path[1:], assent.django.participant(handle))]})
+            stack.enter_context(django.test.override_settings(ROOT_URLCONF=urls, ALLOWED_HOSTS=["*"], MIDDLEWARE=[]))
+            (client := django.test.Client()).handler.load_middleware()
+            inner = client.handler._middleware_chain
+            client.handler._middleware_chain = lambda request: (
+                django.http.HttpResponse(status=statuses[0]) if statuses[0] else inner(request))
+        while statuses:  # the first call precedes any evidence that the path is guarded
+            with expect_report("logged" if len(statuses) == 1 else "", "a middleware reports success", caplog):
+                response = client.post(path, headers=dict(make_request("action", secrets.token_hex(8)).headers))
+            assert response.status_code == (statuses.pop(0) or 200)
 
 
 def test_an_exception_that_a_view_of_flask_returns_rolls_back(sqlite):

@@ -421,6 +421,19 @@ def test_only_the_cluster_can_call_back(shop, client):
     assert response.content == b'{"step":"done"}' and client.state(tx.xid).status == "ROLLING_BACK"
 
 
+@for_kinds(["fastapi-psycopg-postgresql"])
+@pytest.mark.parametrize("report", ["", "logged"])
+def test_a_step_that_has_become_a_tcc_since_its_call(shop, client, caplog, monkeypatch, report):
+    callbacks = shop.steps._declarations["saga"].callbacks
+    with stacks.expect_report(report, "between a saga's and a TCC's", caplog):
+        with pytest.raises(KeyError), client.transaction(wait=90) as tx:
+            shop.send((shop.saga, 10))
+            if report:
+                monkeypatch.setitem(callbacks, "confirm", callbacks["cancel"])
+            raise KeyError
+        shop.check(tx, "ROLLED_BACK", 100)
+
+
 @for_kinds(["fastapi-asyncpg-postgresql"])
 def test_concurrent_steps_of_a_repeated_request_do_not_run(shop, client):
     async def gather():

@@ -76,6 +76,8 @@ async def serve_alone(app: ASGIApp, scope: Scope, receive: Receive, send: Send, 
     async def send_after_blocks(message: Message) -> None:
         if message["type"] == "http.response.start":
             outcome.note_status(message["status"])
+            if of_call:
+                of_call.check_status(message["status"])
         is_delayed = request_scope.open_blocks and (delayed or message["type"] == "http.response.start")
         delayed.append(message)
         while delayed and not is_delayed:

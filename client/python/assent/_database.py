@@ -800,8 +800,14 @@ class MySql(Database):
             if error.args[:1] in DUPLICATE_ERRORS and await self.execute(MAY_INSERT_IN_BULK):
                 warn_once(FAILED_IN_BULK)
             raise
-        self._note_result(self.connection.affected_rows())
+        self._note_result(self.connection.affected_rows() or self._count_matches())
         return result
+
+    def _count_matches(self) -> int:
+        """An update that leaves its rows as they are has not missed them.  Only mysqlclient has a method for this."""
+        connection = self.connection
+        summary = connection.info() if hasattr(connection, "info") else getattr(connection._result, "message", None)
+        return int(found[1]) if summary and (found := re.search(r"Rows matched: (\d+)", str(summary))) else 0
 
     def intercept_statements(self, precede: Precede) -> bool:
         self._precede = precede

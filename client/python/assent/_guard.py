@@ -262,7 +262,7 @@ class GuardedBlock:
                 run_transaction(local, functools.partial(self._note_commit, on_commit), self._watch_hooks)
             )
             local.database.watch_deadline()
-            if self._call.op == "query":
+            if self._call.op == "query" or local.may_stop_loop:
                 await local.database.limit_lock_wait()
             self._call = self._call if self.register is None else await self.register()
             self._rows = Rows(local.database, self._table, self._call)

@@ -198,7 +198,9 @@ class Handler:
                 with enter_scope(scope):
                     yield
             else:
-                with watch_call(find_handler_scope(self.view)):
+                if of_call := find_handler_scope(self.view):
+                    of_call.has_handler = True
+                with watch_call(of_call):
                     yield
         finally:
             self._caller = None

@@ -5,6 +5,7 @@
 `release()` returns the connection.  `conclude()` follows once the outcome is known, which for a branch is later.
 """
 
+import asyncio
 import contextlib
 import functools
 import inspect
@@ -12,7 +13,7 @@ import sys
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from ._blocking import resolve, shield
+from ._blocking import is_in_event_loop, resolve, shield
 from ._call import Call
 from ._call_sites import check_consumer_write
 from ._database import ENDED, Database, is_connection, list_classes, wrap_connection
@@ -38,6 +39,10 @@ LATE_WRITE = (
 MISSED = (
     "a block has added to or subtracted from no row of {}, or that update has failed, but commits its other work: "
     "check the update's number of rows, and let its error pass.  If that is intended, run it in assent.outside()"
+)
+SHARED_LOOP = (
+    "a synchronous block runs in an event loop while another task has a block on the same database.  If it needs a row "
+    "of that task, the entire service stops: declare the handler with def, or use AsyncGuard and AsyncClient"
 )
 
 # By the id of the driver's connection, the transactions of blocks.
@@ -125,6 +130,8 @@ class Local:
         self.owner = handle  # the connection that runs the application's statements: the framework's, if there is one
         self.runs_hooks = True
         self._is_enlisted = False
+        self._task: asyncio.Task[Any] | None = None  # that has begun it
+        self.may_stop_loop = False  # its wait for a lock would stop the task that holds the lock
         self.source: object = None  # if the connection can be kept after the block: its kind and database
         self.is_working = False  # the application's part of a branch has begun
         self.markers: Markers | None = None
@@ -179,11 +186,21 @@ class Local:
 
     def _enlist(self) -> None:
         self._is_enlisted = True
+        self._task = asyncio.current_task() if is_in_event_loop() else None
+        if self._task is not None and not self.database.is_async:
+            self.may_stop_loop = any(self._shares_loop(other) for other in enlisted.copy().values())
+        if self.may_stop_loop:
+            warn_once(SHARED_LOOP)
         enlisted[id(self.database.connection)] = self
+
+    def _shares_loop(self, other: "Local") -> bool:
+        task = other._task
+        is_suspended = task is not None and task is not self._task and task.get_loop() is asyncio.get_running_loop()
+        return is_suspended and other.name_database() == self.name_database()
 
     def _delist(self) -> None:
         if self._is_enlisted:
-            self._is_enlisted = False
+            self._is_enlisted, self._task = False, None
             enlisted.pop(id(self.database.connection), None)
 
     def name_database(self) -> str:

@@ -427,6 +427,7 @@ class View:
 
     refuses_all: bool = False  # the setting of its guard
     checked_calls: int = 20  # that remain
+    has_block: bool = False
 
 
 @functools.lru_cache(maxsize=1000)
@@ -449,8 +450,12 @@ class HandlerScope(Scope):
         "a repeated call has written to {} without a guard, so its work may be applied twice: enter the guard, or "
         "write in assent.outside() if the handler recognizes repetitions in another way"
     )
+    INTERCEPTED = (
+        "a middleware reports success for a call that has reached neither its handler nor the guard, so its work "
+        "counts as done: let requests with Assent-Op pass caches and duplicate filters, or respond with an error"
+    )
     is_open = False  # except in `watch_call()`
-    is_repeated = is_try = False
+    is_repeated = is_try = has_handler = False
     # One has written without the guard.  Only a guarded cancel shows that this is a mistake.
     has_unguarded_try: ClassVar[bool] = False
 
@@ -473,9 +478,15 @@ class HandlerScope(Scope):
         self.is_strict = self.refuses_all = refuses_all
         self._has_block = True
         for view in self._views:
-            view.refuses_all = refuses_all
+            view.refuses_all, view.has_block = refuses_all, True
         if self._early_write:
             warn_or_refuse(self if self._views else None, self.MESSAGE.format(self._early_write))
+
+    def check_status(self, status: int) -> None:
+        """The response is leaving the framework.  The guard must be known to serve its path."""
+        is_done = 200 <= status < 300 and status != 202
+        if is_done and not (self.has_handler or self._has_block) and any(view.has_block for view in self._views):
+            warn_once(self.INTERCEPTED)
 
     def note_response(self) -> None:
         """The response has been sent.  A refusal would now lose the write, and the call would still count as done."""

@@ -65,6 +65,10 @@ T = TypeVar("T")
 PATH = re.compile(r"/assent/steps/([^/]*)$")
 DONE = b'{"step":"done"}'
 LATE = "after the deadline; a step cannot change a row that its transaction has locked in a branch or an enclosing step"
+OTHER_KIND = (
+    "the step {} has changed between a saga's and a TCC's since an unfinished call, whose callback may now undo other "
+    "work: check that transaction's rows, and give such a step a new name"
+)
 OTHER_SCHEMA = (
     "a callback of the step {} begins in another schema than the step did, and may change another tenant's rows: list "
     "the variable that chooses the schema as context"
@@ -129,6 +133,7 @@ class Execution:
         self._steps = steps
         self._payload: dict[str, Any] = {
             "arguments": declaration.store_arguments(arguments),
+            "confirms": "confirm" in declaration.callbacks,
             "context": steps._store_context(declaration),
             **store_locale(declaration.database),
             **store_rounding(),
@@ -519,6 +524,8 @@ class Steps:
             stored |= {RESULT: kept["value"]} if kept is not None else {}
         except (ValueError, LookupError, TypeError) as error:
             raise Error("INVALID", f"the payload is not that of a call of the step {declaration.name}") from error
+        if payload.get("confirms") is ("confirm" not in declaration.callbacks):
+            warn_once(OTHER_KIND.format(declaration.name))
         locale = restore_locale(declaration.database, payload)
         scope = StepScope(None, call)
         scope.refuses_all, overwrites = self._refuses_all, RepeatableOverwrites(call.xid, call.branch)

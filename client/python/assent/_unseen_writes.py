@@ -9,11 +9,12 @@ import collections
 import contextlib
 import re
 import time
+import weakref
 import zlib
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Literal, get_args
 
-from ._commit_order import Locks
+from ._commit_order import LOCK, Locks
 from ._database import Database
 from ._savepoints import find_scope
 from ._scope import Block, current, warn_once, warn_or_refuse
@@ -77,6 +78,10 @@ OVERWRITE = (
     "a joined request overwrites a row of {} at {}, which it has read without a lock while another transaction was "
     "prepared.  A lock of the application ends before that commit: read the row with SELECT FOR UPDATE"
 )
+CHECKED_INSERT = (
+    "a joined request inserts into {} at {}, which it has read without a lock before another transaction's change had "
+    "committed.  A lock of the application ends before that commit: rely on a unique key, or first lock a row"
+)
 EARLY_LISTENER = (
     "the listener {} has run when the request joined, before its handler and any inner middleware, so it has not seen "
     "a tenant that these choose: choose it in a middleware around JoinMiddleware, or within the session or atomic()"
@@ -110,6 +115,8 @@ views: dict[str, tuple[float, set[str]]] = {}  # by database: their names, after
 outside_tables: set[str] = set()  # those into which blocks have inserted in `outside()`
 # With their resources, the tables whose rows joined requests have read without a lock and then overwritten.
 overwritten_tables: set[tuple[str, str]] = set()
+# The same for those into which they have then inserted, with the latest such request.
+extended_tables: dict[tuple[str, str], weakref.ref[Block]] = {}
 reported_tables: set[tuple[str, str]] = set()
 
 
@@ -257,6 +264,7 @@ class TableUsage:
         self.on_routine: Callable[[], object] = int
         self.locks: Locks | None = None  # of a branch
         self._is_contended: dict[str, bool] = {}  # by table: whether another change was prepared at its first read
+        self._checks: dict[str, bool] = {}  # by word of its reads before any lock: whether another insert was open
         self._tables, self._has_snapshot = tables, has_snapshot
         self._reads: collections.deque[str] = collections.deque(maxlen=READS_MAX)  # without a lock
         self._stale: dict[str, bool] = {}  # the tables that a step has changed, with whether they were read before
@@ -272,11 +280,12 @@ class TableUsage:
             self._stale[table] = self._has_read(table)
 
     async def check_contention(self, database: Database, sql: str) -> None:
-        """In a joined request, before a statement.  Only the tables that earlier requests have overwritten matter."""
+        """In a joined request, before a statement.  Only the tables that earlier requests have changed matter."""
         if self._tables.policy == "allow" or read_start(sql, 6) != "select":
             return
         text = sql.lower()
-        for resource, table in overwritten_tables - (reported_tables if self._tables.policy == "warn" else set()):
+        watched = overwritten_tables.union(extended_tables.copy())
+        for resource, table in watched - (reported_tables if self._tables.policy == "warn" else set()):
             if (
                 resource != self.names[0]
                 or table in self._is_contended
@@ -302,6 +311,8 @@ class TableUsage:
         written = {table for table in named if not table.startswith("assent_")}
         if not written and ("assent_" in text or "pg_catalog." in text):
             return
+        if tables._block.is_joined and tables._block.step is None and tables.policy != "allow":
+            self._follow_checks(text)
         if self.locks is not None:
             self.locks.observe(text, bool(written) or text.startswith("call "))
         if written:
@@ -327,6 +338,18 @@ class TableUsage:
             self._check(INSERT.sub(" ", text), target and target[1])
         if tables._block.is_joined and tables._block.step is None and "lock" in text and UNLOCK.search(text):
             tables.report(UNLOCKED)
+
+    def _follow_checks(self, text: str) -> None:
+        """A request may look for a row before it inserts one.  Its own lock or write may be what protects that."""
+        resource, block = self.names[0], self._tables._block
+        if text.startswith("select") and self.locks and not (self.locks.has_locked or self.locks.has_written):
+            for word in () if LOCK.search(text) else WORD.findall(text):
+                other = reference() if (reference := extended_tables.get((resource, word))) else None
+                self._checks.setdefault(word, other is not None and other in other.open_blocks)
+        elif (found := INSERT.match(text)) and (table := found[1]) in self._checks:
+            extended_tables[resource, table] = weakref.ref(block)
+            if self._checks[table] or self._is_contended.get(table):
+                warn_once(CHECKED_INSERT.format(table, resource) + DECLARATION)
 
     def _check(self, text: str, overwritten: str | None) -> None:
         """`overwritten` is the table of an update that does not add to the old value."""

@@ -95,6 +95,7 @@ def _check_response(request: HttpRequest, response: Any) -> Any:
     if "HTTP_ASSENT_TRANSACTION" in request.META:  # close() sends the signal request_finished
         response.close = _watch_surroundings(request)(response.close)
     elif scope := get_handler_scope():
+        scope.check_status(response.status_code)
         response.close = functools.partial(_close_response, scope, response.close)
     return response
 

@@ -11,7 +11,7 @@ from ._call import read_wsgi_target
 from ._error_responses import read_status
 from ._handler import FinalResponse, Handler, wrap_view
 from ._propagation import REFUSAL_HEADER
-from ._scope import watch_wsgi_call
+from ._scope import get_handler_scope, watch_wsgi_call
 
 __all__ = ["participant", "read_request"]
 
@@ -44,8 +44,13 @@ _call_application = flask.Flask.__call__
 
 @functools.wraps(_call_application)
 def _watch_request(app: flask.Flask, environ: dict[str, Any], start_response: Any) -> Any:
+    def start_checked(status: str, *args: Any, **options: Any) -> Any:
+        if scope := get_handler_scope():
+            scope.check_status(int(status[:3]))
+        return start_response(status, *args, **options)
+
     with watch_wsgi_call(environ):
-        return _call_application(app, environ, start_response)
+        return _call_application(app, environ, start_checked if get_handler_scope() else start_response)
 
 
 @functools.wraps(_dispatch_request)
