@@ -19,6 +19,7 @@ import assent.spring.StarterTest.Account;
 import assent.test.LossyProxy;
 import assent.test.World;
 import com.fasterxml.jackson.annotation.JsonIgnore;
+import com.fasterxml.jackson.annotation.JsonUnwrapped;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.PropertyNamingStrategies;
 import com.sun.net.httpserver.HttpServer;
@@ -43,6 +44,7 @@ import java.util.concurrent.FutureTask;
 import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 import java.util.logging.Logger;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
@@ -238,6 +240,11 @@ class OutboxTest {
     }
 
     private static void assertWarning(String text, Class<?> pool, String resource, BiConsumer<DataSource, Outbox> work) {
+        String warnings = collectWarnings(pool, resource, work).toString();
+        assertTrue(warnings.contains(text), warnings);
+    }
+
+    private static List<String> collectWarnings(Class<?> pool, String resource, BiConsumer<DataSource, Outbox> work) {
         List<String> warnings = new ArrayList<>();
         Logger log = Logger.getLogger("assent.spring");
         try (ConfigurableApplicationContext context = StarterTest.start(pool, "assent.nodes=" + World.NODES,
@@ -247,22 +254,61 @@ class OutboxTest {
         } finally {
             log.setFilter(null);
         }
-        assertTrue(warnings.toString().contains(text), warnings.toString());
+        return warnings.stream().filter(warning -> !warning.equals("null")).toList();
     }
 
     static final class Refund {
         public final int order = 7;
-        private final long cents = 30;
+        @JsonIgnore
+        final String password = "secret";
+        final long count = 3;
+        long cents;
 
-        public long cents() {
-            return cents;
+        public long getPieces() {
+            return count;
         }
     }
 
+    static final class Basket extends ArrayList<Integer> {
+        public final long discount = 5;
+    }
+
+    record Price(long cents) {
+    }
+
+    static final class Bill {
+        @JsonUnwrapped
+        public final Price goods = new Price(30);
+        @JsonUnwrapped
+        public final Price delivery = new Price(5);
+    }
+
     @Test
-    void aFieldThatJacksonOmitsCausesAWarning() {
-        assertWarning("lacks its field cents", OwnPool.class, "bank-a",
-                (pool, outbox) -> commit(new JdbcTransactionManager(pool), () -> outbox.send(url, key, new Refund())));
+    void aPayloadWhoseJsonLacksAPartCausesAWarning() {
+        Refund paid = new Refund();
+        paid.cents = 30;
+        List<Object> complete = List.of(new Refund(), Map.of("price", new Price(30)), List.of(1, 2), "text");
+        List<Object> incomplete = List.of(Map.of("refunds", List.of(paid)), new Basket(), new Bill(),
+                Map.of("cents", CompletableFuture.completedFuture(30)));
+        for (List<Object> payloads : List.of(complete, incomplete)) {
+            List<String> warnings = collectWarnings(OwnPool.class, "bank-a", (pool, outbox) -> commit(
+                    new JdbcTransactionManager(pool), () -> Stream.concat(complete.stream(), payloads.stream())
+                            .forEach(payload -> outbox.send(url, key, payload))));
+            assertEquals(payloads == complete ? List.of() : List.of("field cents", "field discount", "name twice", "this Future"),
+                    warnings.stream().map(text -> text.replaceAll(".*(field \\w+|name twice|this Future).*", "$1")).toList());
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aMessageWithinTheTransactionOfAnotherDataSourceCausesAWarning(boolean hasTransaction) {
+        DataSource other = World.plain(World.MARIADB);
+        List<String> warnings = collectWarnings(OwnPool.class, "bank-a", (pool, outbox) -> commit(
+                new JdbcTransactionManager(pool), () -> commit(new JdbcTransactionManager(hasTransaction ? other : pool), () -> {
+                    new JdbcTemplate(other).execute("select 1");
+                    outbox.send(url, key, 1);
+                })));
+        assertEquals(hasTransaction, warnings.toString().contains("another data source"), warnings.toString());
     }
 
     @Test

@@ -285,8 +285,11 @@ class DeclarationTest {
     }
 
     static class Successor {
-        @SagaStep(name = "remove", formerNames = "take", compensate = "restore")
+        @TccStep(name = "remove", formerNames = "take", confirm = "keep", cancel = "restore")
         public void remove(long count) {
+        }
+
+        void keep(long count) {
         }
 
         void restore(long count) {
@@ -411,12 +414,20 @@ class DeclarationTest {
             jta.suspend();
         }
         UNDONE.clear();
+        List<String> warnings = StepsTest.collectWarnings("assent.spring", "This may be",
+                () -> rollBackAfterDeployments(xid, port));
+        assertEquals(List.of(-7L), UNDONE);
+        assertEquals(1, warnings.stream().filter(text -> text.contains("between @SagaStep and @TccStep")).count(), "" + warnings);
+    }
+
+    private static void rollBackAfterDeployments(String xid, int port) throws Exception {
         for (Class<?> deployment : List.of(Renamed.class, Base.class, Changed.class, Successor.class)) {
             String database = deployment == Base.class ? MARIADB : POSTGRESQL; // both are named bank
             try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Served.class, deployment).properties(
                     "assent.nodes=" + Service.NODES, "spring.datasource.url=" + database, "server.port=" + port,
                     "ASSENT_SERVICE_URL=http://127.0.0.1:" + port, "assent.propagation.key=" + "n".repeat(32) + "," + Service.KEY,
-                    "spring.main.lazy-initialization=true", "server.shutdown=immediate", "logging.level.root=off").run()) {
+                    "spring.main.lazy-initialization=true", "server.shutdown=immediate", "logging.level.root=off",
+                    "logging.level.assent.spring=warn").run()) {
                 CLIENT.post("/transaction/rollback", Map.of("xid", xid));
                 String expected = deployment == Renamed.class ? "has no step take"
                         : deployment == Base.class ? "ran in another database"
@@ -424,6 +435,5 @@ class DeclarationTest {
                 Service.await(expected + " at " + context, () -> CLIENT.get("/transaction/" + xid).toString().contains(expected));
             }
         }
-        assertEquals(List.of(-7L), UNDONE);
     }
 }

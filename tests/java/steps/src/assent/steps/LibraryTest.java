@@ -249,6 +249,14 @@ class LibraryTest {
         public void unrate(int script, Properties tariff, List<Quote> quotes) {
         }
 
+        @SagaStep(compensate = "unpick")
+        public void pick(int script, Map<String, Long> lots) {
+            Shop.runScript(script);
+        }
+
+        public void unpick(int script, Map<String, Long> lots) {
+        }
+
         @SagaStep(compensate = "unswipe")
         public void swipe(int script, ByteBuffer card) {
             Shop.runScript(script);
@@ -826,6 +834,16 @@ class LibraryTest {
         for (String undo : List.of(s.url, "")) {
             assertEquals(undo.isEmpty(), StepsTest.collectWarnings("assent.client", "This may be", () ->
                     CLIENT.saga("empty").step(Step.of("grant", "", 30).compensate(undo))).toString().contains("empty URLs"));
+        }
+    }
+
+    @Test
+    void aLostAccessOrderIsReported() {
+        for (boolean followsAccesses : List.of(false, true)) {
+            Map<String, Long> lots = new LinkedHashMap<>(2, 1, followsAccesses);
+            lots.putAll(Map.of("a", 1L, "b", 2L));
+            assertEquals(followsAccesses ? 1 : 0, StepsTest.collectWarnings("assent.spring", "This may be",
+                    () -> s.run(true, () -> steps.pick(store(write), lots))).size());
         }
     }
 

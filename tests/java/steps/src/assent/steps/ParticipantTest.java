@@ -17,6 +17,7 @@ import assent.steps.Shop.Code;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.LockModeType;
+import jakarta.servlet.Filter;
 import jakarta.servlet.http.HttpServlet;
 import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
@@ -121,6 +122,18 @@ class ParticipantTest {
         @Bean
         static SecurityFilterChain permitAll(HttpSecurity http) throws Exception {
             return http.csrf(csrf -> csrf.disable()).build();
+        }
+
+        /** It takes the second call for a duplicate. */
+        @Bean
+        static Filter skipRepetitions() {
+            Set<String> seen = ConcurrentHashMap.newKeySet();
+            return (request, response, chain) -> {
+                String path = ((HttpServletRequest) request).getRequestURI();
+                if (request.getParameter("once") == null || seen.add(path)) {
+                    chain.doFilter(request, response);
+                }
+            };
         }
 
         @Bean
@@ -358,6 +371,7 @@ class ParticipantTest {
                     .headers("Assent-Op", "action", "Assent-Attempt", "1").POST(HttpRequest.BodyPublishers.noBody()).build(),
                     HttpResponse.BodyHandlers.discarding())).toString().contains("may be applied twice"));
             checkFailedCallback(port);
+            checkInterceptedCall(port);
             for (String client : List.of("template", "webClient")) {
                 checkRequest(port, client + "/POST", 200, List.of());
                 checkRequest(port, client + "/GET", 409, List.of());
@@ -448,6 +462,15 @@ class ParticipantTest {
             log.setLevel(level);
         }
         assertEquals(List.of("/action/unguarded/0", "/try/unguarded/0"), paths.stream().sorted().toList());
+    }
+
+    private static void checkInterceptedCall(int port) {
+        HttpRequest call = HttpRequest.newBuilder(URI.create("http://127.0.0.1:" + port + "/action/unguarded/0?once"))
+                .header("Assent-Op", "action").POST(HttpRequest.BodyPublishers.noBody()).build();
+        for (boolean isSecond : List.of(false, true)) {
+            assertEquals(isSecond, collectWarnings("assent.spring", "This may be",
+                    () -> HTTP.send(call, HttpResponse.BodyHandlers.discarding())).toString().contains("a filter reports"));
+        }
     }
 
     private static void checkFailedCallback(int port) throws Exception {

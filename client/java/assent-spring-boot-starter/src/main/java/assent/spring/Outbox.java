@@ -46,7 +46,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     private final DataSource dataSource;
     private final JdbcTemplate jdbc;
     private final DoubtPolicy doubts = new DoubtPolicy(LOG);
-    private final OmittedFields omissions = new OmittedFields();
+    private final PayloadCheck payloads = new PayloadCheck();
     private volatile ApplicationContext context;
     private volatile Unlocked unlocked = Unlocked.WARN;
     private volatile SingletonSupplier<Function<Object, String>> json = SingletonSupplier.of(() -> Payload::writeJson);
@@ -56,7 +56,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
 
     /** {@code resource} is the name under which the database of {@code dataSource} is registered. */
     public Outbox(AssentClient client, String resource, DataSource dataSource) {
-        this.writer = new OutboxWriter(client, resource, payload -> omissions.check(payload, json.obtain().apply(payload)));
+        this.writer = new OutboxWriter(client, resource, payload -> payloads.check(payload, json.obtain().apply(payload)));
         this.dataSource = dataSource instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : dataSource;
         this.jdbc = new JdbcTemplate(this.dataSource);
     }
@@ -144,9 +144,29 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
                 return hooks;
             }
         }
+        if (OpenManagers.findOwner(dataSource) == null && hasOtherTransaction()) {
+            doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a message is sent while another data source "
+                    + "has a transaction, and is delivered even if that one rolls back. Use an outbox of that database");
+        }
         Hooks hooks = new Hooks();
         TransactionSynchronizationManager.registerSynchronization(hooks);
         return hooks;
+    }
+
+    /** A data source that has only joined the synchronization keeps its auto-commit. */
+    private boolean hasOtherTransaction() {
+        Object own = TransactionSynchronizationManager.getResource(dataSource);
+        try {
+            for (Object resource : TransactionSynchronizationManager.getResourceMap().values()) {
+                if (resource != own && resource instanceof ConnectionHolder holder && holder.getConnectionHandle() != null
+                        && !holder.getConnection().getAutoCommit() && !holder.getConnection().isReadOnly()) {
+                    return true;
+                }
+            }
+        } catch (SQLException e) { // its own transaction reports that
+            LOG.log(Level.DEBUG, "Cannot examine another connection", e);
+        }
+        return false;
     }
 
     /**

@@ -60,7 +60,7 @@ public final class Comparison {
             visitor.accept(new Loss("its class " + value.getClass().getName() + ", whose own lookups its callbacks do not "
                     + "get. Declare that class, or pass a plain collection or map"));
         } else if (losesOrder(value, copy)) {
-            visitor.accept(new Loss("the order of a map or set. Declare it as Map, Set or its own class"));
+            visitor.accept(new Loss("the order of a map or set. Declare it as Map, Set or its own class, or pass a list"));
         }
         if (value != copy && losesFields(value, copy)) {
             visitor.accept(new Loss("the fields of a class that is a collection or map. Pass a record that contains one"));
@@ -108,10 +108,22 @@ public final class Comparison {
 
     private static boolean losesOrder(Object value, Object copy) {
         if (value instanceof LinkedHashMap<?, ?> map && copy instanceof Map<?, ?> other) {
-            return !new ArrayList<>(map.keySet()).equals(new ArrayList<>(other.keySet()));
+            return !new ArrayList<>(map.keySet()).equals(new ArrayList<>(other.keySet()))
+                    || followsAccesses(map) && !(other instanceof LinkedHashMap<?, ?> linked && followsAccesses(linked));
         }
         return value instanceof LinkedHashSet<?> set && copy instanceof Set<?> other && set.equals(other)
                 && !new ArrayList<>(set).equals(new ArrayList<>(other));
+    }
+
+    /** Whether a lookup moves its key to the end. */
+    private static boolean followsAccesses(LinkedHashMap<?, ?> map) {
+        if (map.size() < 2) {
+            return false;
+        }
+        Map<?, ?> clone = (Map<?, ?>) map.clone();
+        Object first = clone.keySet().iterator().next();
+        clone.getOrDefault(first, null);
+        return clone.keySet().iterator().next() != first;
     }
 
     /** A class that changes the lookups of a complete collection, such as a map with a default value. */

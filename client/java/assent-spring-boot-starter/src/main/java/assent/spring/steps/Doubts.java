@@ -129,6 +129,14 @@ final class Doubts {
         }
     }
 
+    void warnOfKind(StepMethod step) {
+        if (warned.add(step.name)) {
+            LOG.log(Level.WARNING, "This may be a mistake: {0}", "the step " + step.name + " has changed between @SagaStep and "
+                    + "@TccStep since an unfinished call, whose callback may now undo other work. Check that transaction's rows, "
+                    + "and give such a step a new name");
+        }
+    }
+
     private void report(StepMethod step, String reason) {
         if (isReviewed(step)) {
             return;

@@ -33,6 +33,9 @@ final class StepCallbacks {
             throw new IllegalArgumentException("the step " + name + " has no " + call.op());
         }
         JsonNode payload = body.has("resultKind") ? body.path("payload") : body;
+        if (payload.path("confirms").asBoolean(step.method.confirm != null) != (step.method.confirm != null)) {
+            runner.doubts.warnOfKind(step.method);
+        }
         Map<String, StepContext> contexts = runner.settings().contexts();
         Runnable resetLocale = CallerLocale.restore(payload);
         try {

@@ -180,7 +180,7 @@ final class StepRunner {
     private String register(BoundStep step, StepTransactions.Attempt attempt, ObjectNode arguments) {
         StepMethod method = step.method;
         ObjectNode payload = json.createObject();
-        payload.set("arguments", arguments);
+        payload.put("confirms", method.confirm != null).set("arguments", arguments);
         settings.contexts().forEach((name, context) -> payload.withObject("/context").put(name, context.getter().get()));
         CallerLocale.store(payload);
         StepScope.Database database = scope.prepareDatabase(step);

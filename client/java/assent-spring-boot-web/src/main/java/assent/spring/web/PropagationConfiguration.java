@@ -100,7 +100,7 @@ public class PropagationConfiguration {
 
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnWebApplication(type = ConditionalOnWebApplication.Type.SERVLET)
-    @Import(ParticipantFilter.class)
+    @Import({ParticipantFilter.class, InterceptedCalls.class})
     static class Joining {
         @Bean
         JoinFilter assentJoinFilter(ObjectProvider<AssentJta> jta, Environment environment) {

@@ -1,0 +1,127 @@
+package assent.spring;
+
+import com.fasterxml.jackson.core.JsonFactory;
+import com.fasterxml.jackson.core.JsonParser;
+import com.fasterxml.jackson.core.JsonToken;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.lang.reflect.Field;
+import java.lang.reflect.Modifier;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collection;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Future;
+import java.util.stream.Stream;
+import org.springframework.beans.BeanUtils;
+import org.springframework.util.ReflectionUtils;
+import org.springframework.util.StringUtils;
+
+/** Warns of a payload whose JSON lacks a part of it. Jackson silently skips a private field that has no getter. */
+final class PayloadCheck {
+    private static final System.Logger LOG = System.getLogger("assent.spring");
+    private static final JsonFactory JSON = new JsonFactory();
+    private static final int OBJECTS_MAX = 100;
+    private static final Set<String> DEFAULTS = Set.of("", "0", "0.0", "false");
+    private static final ClassValue<List<Member>> MEMBERS = new ClassValue<>() {
+        @Override
+        protected List<Member> computeValue(Class<?> type) {
+            List<Member> members = new ArrayList<>();
+            ReflectionUtils.doWithFields(type,
+                    field -> members.add(new Member(field, normalize(field.getName()), isOverlooked(type, field))),
+                    field -> field.getDeclaringClass().getClassLoader() != null && !Modifier.isStatic(field.getModifiers())
+                            && !Modifier.isTransient(field.getModifiers()) && !field.isSynthetic() && field.trySetAccessible());
+            return members;
+        }
+    };
+
+    private final Set<String> warned = ConcurrentHashMap.newKeySet();
+
+    private record Member(Field field, String name, boolean isOverlooked) {
+    }
+
+    /** Returns {@code json}. */
+    String check(Object payload, String json) {
+        Set<String> names = new HashSet<>();
+        try (JsonParser parser = JSON.createParser(json).enable(JsonParser.Feature.STRICT_DUPLICATE_DETECTION)) {
+            while (parser.nextToken() != null) {
+                if (parser.hasToken(JsonToken.FIELD_NAME)) {
+                    names.add(normalize(parser.getText()));
+                }
+            }
+        } catch (IOException e) {
+            if (String.valueOf(e.getMessage()).startsWith("Duplicate")) {
+                warn(payload, "has a name twice, and most readers keep only its last value. Give @JsonUnwrapped a prefix");
+            }
+            return json;
+        }
+        List<Object> parts = new ArrayList<>(List.of(payload));
+        for (int i = 0; i < Math.min(parts.size(), OBJECTS_MAX); i++) {
+            checkPart(parts.get(i), json, names, parts);
+        }
+        return json;
+    }
+
+    /** Adds to {@code parts} only what has been written, because to read anything else might load it. */
+    private void checkPart(Object part, String json, Set<String> names, List<Object> parts) {
+        if (part instanceof Future && names.contains("done")) {
+            warn(part, "has the state of this Future instead of its result. Wait for the result before send()");
+        }
+        Collection<?> elements = part instanceof Map<?, ?> map ? map.values()
+                : part instanceof Collection<?> all ? all : List.of();
+        elements.stream().limit(Math.max(0, OBJECTS_MAX - parts.size())).filter(Objects::nonNull).forEach(parts::add);
+        List<Member> members = MEMBERS.get(part.getClass());
+        boolean lacksSerializer = extendsCollection(part.getClass()) || json.equals("{}")
+                || members.stream().anyMatch(member -> names.contains(member.name));
+        for (Member member : lacksSerializer ? members : List.<Member>of()) {
+            Object value = ReflectionUtils.getField(member.field, part);
+            if (value != null && names.contains(member.name)) {
+                parts.add(value);
+            } else if (value != null && member.isOverlooked && BeanUtils.isSimpleValueType(value.getClass())
+                    && !DEFAULTS.contains(value.toString()) && !hasValue(json, value)) {
+                warn(part, "lacks its field " + member.field.getName() + ". Add a getter, @JsonProperty or @JsonIgnore, and "
+                        + "let no class with fields extend a collection");
+            }
+        }
+    }
+
+    /** A getter with another name may have written it. */
+    private static boolean hasValue(String json, Object value) {
+        return Stream.of(":" + value + ",", ":" + value + "}", ":\"" + value + "\"").anyMatch(json::contains);
+    }
+
+    /** Jackson writes only the elements. */
+    private static boolean extendsCollection(Class<?> type) {
+        Class<?> base = type.getSuperclass();
+        return base != null && base.getClassLoader() == null && !Modifier.isAbstract(base.getModifiers())
+                && (Collection.class.isAssignableFrom(base) || Map.class.isAssignableFrom(base));
+    }
+
+    /** An annotation shows that the application has thought of it, and so does a mapper that omits a visible field. */
+    private static boolean isOverlooked(Class<?> type, Field field) {
+        String suffix = StringUtils.capitalize(field.getName());
+        boolean isVisible = type.isRecord() || Modifier.isPublic(field.getModifiers()) || Arrays.stream(type.getMethods())
+                .anyMatch(method -> List.of("get" + suffix, "is" + suffix).contains(method.getName())
+                        || method.getName().equals(field.getName()) && method.getAnnotations().length > 0);
+        return field.getAnnotations().length == 0 && (!isVisible || extendsCollection(type))
+                && Arrays.stream(type.getAnnotations()).noneMatch(one -> one.annotationType().getName().contains(".jackson."));
+    }
+
+    private void warn(Object part, String finding) {
+        String text = "the JSON of a payload's " + part.getClass().getName() + " " + finding;
+        if (warned.add(text)) {
+            LOG.log(Level.WARNING, "This may be a mistake: {0}", text);
+        }
+    }
+
+    /** A mapper may have another naming strategy. */
+    private static String normalize(String name) {
+        return StringUtils.deleteAny(name, "_.-").toLowerCase(Locale.ROOT);
+    }
+}
