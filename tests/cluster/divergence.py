@@ -86,6 +86,7 @@ def test_another_version():
         shutil.copymode(other.program, program)
         other.program = program
         other.diverge()
+        other.await_ready()
         for _ in range(4):  # each takes a round of comparisons
             cluster.call("POST", "/lamport/tick", {})
             await_confirmation(leader, third)
