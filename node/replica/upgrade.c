@@ -171,7 +171,7 @@ static void look(struct upgrade *u)
     if (level > LEVEL_NEWEST || u->pending)
         return;
     if (!hindrance(u, level, &peer)) {
-        propose(u, is_new_cluster(node) ? LEVEL_NEWEST : level);
+        propose(u, is_new_cluster(node) && !hindrance(u, LEVEL_NEWEST, &peer) ? LEVEL_NEWEST : level);
     } else if (u->waiting != peer.id) {
         u->waiting = peer.id;
         log_write(&node->logger, LOG_INFO, "feature_level_waits",

@@ -48,6 +48,7 @@ struct raftlog {
 
 static struct raftlog *fakes[FAKES_MAX];
 static uint64_t last_index, old_id;
+static uint32_t old_level;
 
 const uint32_t raftlog_bucket_us[RAFTLOG_BUCKETS] = {100,    200,    400,     800,       1600,   3200,
                                                      6400,   12800,  25600,   51200,     102400, 204800,
@@ -389,7 +390,7 @@ static void describe(const struct raftlog *log, const struct raftlog *f, struct 
     snprintf(out->address, sizeof out->address, "fake:%llu", (unsigned long long)f->config.id);
     out->advert = bytes_of(f->advert);
     out->level_oldest = f->config.level_oldest;
-    out->level_newest = f->config.id == old_id ? 1 : f->config.level_newest;
+    out->level_newest = f->config.id == old_id ? old_level : f->config.level_newest;
 }
 
 bool raftlog_member_at(const struct raftlog *log, uint32_t i, struct raftlog_peer *out)
@@ -501,9 +502,10 @@ void fake_refuse(struct raftlog *log, int status)
     log->refuse = status;
 }
 
-void fake_old(uint64_t id)
+void fake_old(uint64_t id, uint32_t level)
 {
     old_id = id;
+    old_level = level;
 }
 
 void fake_cut(struct raftlog *log, bool cut)

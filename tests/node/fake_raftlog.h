@@ -19,8 +19,8 @@ uint64_t fake_proposed(const struct raftlog *log);
 uint64_t fake_reads(const struct raftlog *log);
 /* What the next raftlog_propose() of this log returns at once, one time. */
 void fake_refuse(struct raftlog *log, int status);
-/* The node with this id says that it supports no feature level above 1; 0: none does. */
-void fake_old(uint64_t id);
+/* The node with this id says that it supports no feature level above `level`; 0: none does. */
+void fake_old(uint64_t id, uint32_t level);
 /* Messages to and from this log are lost while `cut`; what a leader is to confirm meanwhile waits for
  * fake_release(). */
 void fake_cut(struct raftlog *log, bool cut);

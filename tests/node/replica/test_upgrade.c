@@ -17,7 +17,7 @@ static int stop(void **state)
 {
     (void)state;
     harness_stop(&h);
-    fake_old(0);
+    fake_old(0, 0);
     return 0;
 }
 
@@ -52,6 +52,15 @@ static void a_new_cluster_begins_at_the_newest_level(void **state)
     shows("/metrics", text);
 }
 
+static void a_new_cluster_begins_at_the_level_of_its_oldest_member(void **state)
+{
+    (void)state;
+    fake_old(2, 7);
+    harness_start(&h, 2, (const char *const[]){"--drain-ms", "0", NULL});
+    harness_until(&h, h.node[0].upgrade.waiting == 2 || h.node[0].upgrade.holds > 7);
+    assert_int_equal(upgrade_level(&h.node[0].upgrade), 7);
+}
+
 static void register_database(int status)
 {
     const char *body = "{\"kind\":\"mariadb\",\"address\":\"/none\",\"user\":\"u\"}";
@@ -61,7 +70,7 @@ static void register_database(int status)
 static void an_older_member_keeps_the_level_down(void **state)
 {
     (void)state;
-    fake_old(2);
+    fake_old(2, 1);
     harness_start(&h, 2, (const char *const[]){"--drain-ms", "0", NULL});
     for (int i = 0; i < 2; i++) {
         assert_int_equal(h.node[i].upgrade.holds, 1);
@@ -82,7 +91,7 @@ static void an_older_member_keeps_the_level_down(void **state)
         http_call(&h, 1, "POST", "/api/dtmsvr/submit", NULL, "{\"gid\":\"b\",\"trans_type\":\"tcc\"}"), 200,
         NULL);
     register_database(501); /* the older member could not read that */
-    fake_old(0);            /* it was restarted with the new version */
+    fake_old(0, 0);         /* it was restarted with the new version */
     harness_until(&h, h.node[1].upgrade.holds >= LEVEL_NEWEST);
     assert_int_equal(h.node[1].upgrade.holds, LEVEL_NEWEST);
     assert_int_equal(check(1), ASSENT_OK);
@@ -145,6 +154,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(a_new_cluster_begins_at_the_newest_level, stop),
+        cmocka_unit_test_teardown(a_new_cluster_begins_at_the_level_of_its_oldest_member, stop),
         cmocka_unit_test_teardown(what_others_took_is_checked_before_it_is_proposed, stop),
         cmocka_unit_test_teardown(an_older_member_keeps_the_level_down, stop),
     };
