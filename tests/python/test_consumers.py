@@ -455,6 +455,41 @@ def test_a_drivers_write_across_the_border_of_a_block_is_reported(run_consumer, 
     assert run_consumer(test) == 12
 
 
+@pytest.mark.parametrize("stack", DRIVERS, ids=str)
+def test_each_way_to_write_through_another_connection_is_reported(run_consumer, caplog):
+    async def test(layer, guard, account):
+        async def prepare(sql):
+            await (await other.handle.prepare(sql)).fetch()
+
+        async def call(name):
+            await other.execute(f"create or replace procedure {name}() {update if name == 'credit' else 'do 1'}")
+            await stacks.resolve((await stacks.resolve(other.handle.cursor())).callproc(name))
+
+        async def copy(sql):
+            async with enter(other.handle.cursor().copy(sql)) as stream:
+                await stacks.resolve(stream.write("") if "stdin" in sql else stream.read())
+
+        await (other := stacks.Driver(layer.driver, layer.server)).open()
+        update = f"update account set balance = balance + 1 where id = '{account}'"
+        ways = [(other.execute, f"with one as ({update} returning id) select id from one", "logged"),
+                (other.execute, "with one as (select 1) select * from one", "")]
+        if layer.driver == "asyncpg":
+            ways += [(prepare, update, "logged"), (prepare, update + " and false", ""), (prepare, "select 1", ""),
+                     (lambda table: other.handle.copy_records_to_table(table, records=[]), "account", "logged")]
+        elif layer.driver.startswith("psycopg"):
+            ways += [(copy, "copy account from stdin", "logged"), (copy, "copy (select 1 where false) to stdout", "")]
+        else:
+            ways = [(call, "credit", "logged"), (call, "idle", "")]
+        for write, text, report in ways:
+            with expect_report(report, "not part of it", caplog):
+                async with consume(guard, layer, secrets.token_hex(8)):
+                    await write(text)
+            await other.end("commit")
+        await other.close()
+
+    assert run_consumer(test) > 0
+
+
 @pytest.mark.parametrize("stack", [stack for stack in DRIVERS if stack.driver in ("psycopg_async", "asyncpg")], ids=str)
 def test_a_second_task_cannot_take_the_connection_of_a_block(run_consumer):
     async def test(layer, guard, account):

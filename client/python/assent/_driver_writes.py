@@ -15,7 +15,7 @@ from ._database import Psycopg2
 from ._foreign import has_written
 from ._local import Local, enlisted
 from ._scope import REMEDY, Block, Scope, current, is_incidental, skipped_delivery, warn_once
-from ._sql_text import read_start
+from ._sql_text import has_writing_clause, read_start
 from ._unseen_writes import WRITE
 
 # By module: its classes, whose methods run the application's statements.
@@ -25,7 +25,10 @@ CLASSES = {
     "MySQLdb.cursors": ("BaseCursor",),
     "aiomysql.cursors": ("Cursor",),
     "asyncpg.connection": ("Connection",),
+    "asyncpg.prepared_stmt": ("PreparedStatement",),
 }
+METHODS = "execute", "executemany", "callproc", "copy"
+ASYNCPG_METHODS = *METHODS, "fetch", "fetchrow", "fetchval", "fetchmany", "copy_to_table", "copy_records_to_table"
 WRAPPERS = ("psycopg", "pymysql", "MySQLdb", "aiomysql", "asyncpg", "assent._psycopg_hooks", __name__)
 OTHER_CONNECTION = (
     "a block writes through a driver's connection that is not part of it, so no rollback undoes that write and a "
@@ -48,11 +51,23 @@ def is_direct_call() -> bool:
     return caller.partition(".")[0] not in ("assent", "django", "sqlalchemy")
 
 
-def check_statement(owner: Any, sql: object, result: object) -> None:
-    """`owner` is a cursor, or a connection of asyncpg."""
+def is_write(owner: Any, method: str, sql: object, result: object) -> bool:
+    if method.startswith("copy"):  # psycopg's has not begun yet
+        return method != "copy" or "stdin" in str(sql).lower()
+    if has_writing_clause(sql):
+        return True
+    if hasattr(owner, "rowcount"):
+        return has_written(owner, sql)
+    return bool(WRITE.match(read_start(str(sql)))) and result not in ("UPDATE 0", "DELETE 0")
+
+
+def check_statement(owner: Any, method: str, sql: object, result: object) -> None:
+    """`owner` is a cursor, or a connection or prepared statement of asyncpg."""
     scope, is_cursor = current.get(), hasattr(owner, "rowcount")
     if scope is None and not consumers and not enlisted:
         return
+    if hasattr(owner, "get_statusmsg"):
+        owner, sql, result = owner._connection, owner.get_query(), owner.get_statusmsg()
     connection = owner.connection if is_cursor else owner._proxy or owner
     is_member = id(connection) in enlisted
     origin = None if is_member or scope is None else scope.get_origin()
@@ -63,11 +78,7 @@ def check_statement(owner: Any, sql: object, result: object) -> None:
         is_doubtful = is_late or (scope.is_open if isinstance(scope, Block) else bool(consumers))
     if not is_doubtful or not is_direct_call():  # first, because reading a cursor's result is slow
         return
-    if is_cursor:
-        is_write = has_written(owner, sql)
-    else:
-        is_write = bool(WRITE.match(read_start(str(sql)))) and result not in ("UPDATE 0", "DELETE 0")
-    if not is_write or is_incidental():
+    if not is_write(owner, method, sql, result) or is_incidental():
         return
     if is_late:
         warn_once(AFTER_FAILURE)
@@ -79,21 +90,25 @@ def check_statement(owner: Any, sql: object, result: object) -> None:
 
 def wrap_method(original: Callable[..., Any]) -> Callable[..., Any]:
     def execute(owner: Any, /, *args: Any, **options: Any) -> Any:
-        check_statement(owner, next(iter(args), ""), result := original(owner, *args, **options))
+        result = original(owner, *args, **options)
+        check_statement(owner, original.__name__, next(iter(args), ""), result)
         return result
 
     async def execute_async(owner: Any, /, *args: Any, **options: Any) -> Any:
-        check_statement(owner, next(iter(args), ""), result := await original(owner, *args, **options))
+        result = await original(owner, *args, **options)
+        check_statement(owner, original.__name__, next(iter(args), ""), result)
         return result
 
-    return functools.wraps(original)(execute_async if inspect.iscoroutinefunction(original) else execute)
+    is_async = any(map(inspect.iscoroutinefunction, (original, inspect.unwrap(original))))
+    return functools.wraps(original)(execute_async if is_async else execute)
 
 
 @functools.cache
 def watch_module(name: str) -> None:
     for kind in (getattr(sys.modules[name], one) for one in CLASSES[name]):
-        for method in "execute", "executemany", *(("fetch", "fetchrow", "fetchval") if "asyncpg" in name else ()):
-            setattr(kind, method, wrap_method(getattr(kind, method)))
+        for method in ASYNCPG_METHODS if "asyncpg" in name else METHODS:
+            if hasattr(kind, method):
+                setattr(kind, method, wrap_method(getattr(kind, method)))
 
 
 @functools.lru_cache(maxsize=100)

@@ -32,7 +32,8 @@ SOME = ""  # accompanies each table, so that a database with writes can be recog
 NAME = r"""(?:[`"]?[\w$]+[`"]?\.)*[`"]?([\w$]+)"""
 INSERT = re.compile(rf"\binsert\s+(?:ignore\s+)?into\s+{NAME}|\breturning\b[^;()]*$")
 WRITE = re.compile(
-    rf"\b(?:(?:insert|replace|merge)\s+(?:ignore\s+)?into|(?<!for )(?<!key )(?<!do )update|delete\s+from|copy)\s+{NAME}"
+    r"\b(?:(?:insert|replace|merge)\s+(?:ignore\s+)?into|(?<!for )(?<!key )(?<!do )update|delete\s+from|copy)"
+    rf"\s+(?:(?:ignore|low_priority|only)\s+)*{NAME}"
 )
 DATA_STATEMENT = re.compile(r"\b(?:select|insert|replace|merge|update|delete|call|copy)\b")
 WORD = re.compile(r"[\w$]+")
