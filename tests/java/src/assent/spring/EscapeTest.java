@@ -351,6 +351,23 @@ class EscapeTest {
         assertEquals(List.of(0L, strict ? 0L : 1L), World.balances(account));
     }
 
+    @Test
+    void anUpdatableRowOfASuspendedTransactionCausesAWarning(CapturedOutput output) throws Exception {
+        try (ConfigurableApplicationContext context = start(c -> { })) {
+            TransactionTemplate inner = new TransactionTemplate(context.getBean(PlatformTransactionManager.class));
+            inner.setPropagationBehavior(TransactionTemplate.PROPAGATION_REQUIRES_NEW);
+            runAndFail(context, () -> new JdbcTemplate(context.getBean("bank-b", DataSource.class)).query(
+                    connection -> connection.prepareStatement("select id, balance from account where id = " + account,
+                            ResultSet.TYPE_FORWARD_ONLY, ResultSet.CONCUR_UPDATABLE),
+                    (ResultSet row) -> inner.executeWithoutResult(status -> assertDoesNotThrow(() -> {
+                        row.updateLong("balance", 1);
+                        row.updateRow();
+                    }))));
+        }
+        assertTrue(output.getAll().contains("a ResultSet of a suspended transaction"));
+        assertEquals(List.of(0L, 0L), World.balances(account));
+    }
+
     @ParameterizedTest
     @CsvSource({"false, true", "true, true", "true, false"})
     void soAreAnUpdatableRowAndALocalTransaction(boolean strict, boolean byRow, CapturedOutput output) throws Exception {

@@ -311,6 +311,20 @@ class OutboxTest {
         assertEquals(hasTransaction, warnings.toString().contains("another data source"), warnings.toString());
     }
 
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aSavepointInSqlUndoesAMissedIncrement(boolean rollsBack) {
+        List<String> warnings = collectWarnings(OwnMariadbPool.class, "bank-b",
+                (pool, outbox) -> commit(new JdbcTransactionManager(pool), () -> {
+                    JdbcTemplate jdbc = new JdbcTemplate(pool);
+                    outbox.send(url, null, 1);
+                    jdbc.execute("savepoint bike");
+                    jdbc.update("update ignore account set balance = balance - 1 where false");
+                    jdbc.execute(rollsBack ? "rollback to bike" : "release savepoint bike");
+                }));
+        assertEquals(!rollsBack, warnings.toString().contains("no row of account"), warnings.toString());
+    }
+
     @Test
     void aFailedIncrementBesideAMessageCausesAWarning() {
         assertWarning("a row of account has failed", OwnPool.class, "bank-a",

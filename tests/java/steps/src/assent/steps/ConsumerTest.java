@@ -119,6 +119,25 @@ class ConsumerTest {
         }
 
         @Transactional
+        public void consumeInBatch(int account, boolean clears) throws Exception {
+            Connection connection = DataSourceUtils.getConnection(jdbc.getDataSource());
+            try (Statement batch = connection.createStatement()) {
+                for (boolean fails : List.of(true, false)) {
+                    Savepoint savepoint = connection.setSavepoint();
+                    Guard.consume(connection, "credits", createId());
+                    batch.addBatch("update account set balance = balance + 1 where id = " + account);
+                    if (fails) {
+                        connection.rollback(savepoint);
+                    }
+                    if (fails && clears) {
+                        batch.clearBatch();
+                    }
+                }
+                batch.executeBatch();
+            }
+        }
+
+        @Transactional
         public void consumeAndFail(String sql) throws Exception {
             Guard.consume(DataSourceUtils.getConnection(jdbc.getDataSource()), "credits", createId());
             jdbc.execute(sql);
@@ -396,6 +415,9 @@ class ConsumerTest {
                 consumer.consume(createId(), credit, NOTHING);
                 consumer.consumeInSavepoint(credit);
             });
+            int batched = openAccount(database);
+            expectSilence(batched, 1, () -> consumer.consumeInBatch(batched, true));
+            new Trial(consumer, database, false).expectReport("executes a batch", () -> consumer.consumeInBatch(batched, false));
             assertTrue(assertThrows(SQLException.class, () -> Guard.unsigned(new DriverManagerDataSource(database))
                     .consume("credits", createId(), (connection, call) -> connection.close())).getMessage()
                     .contains("has closed the guard's connection"));

@@ -6,6 +6,7 @@ import static assent.jta.internal.Jdbc.forward;
 import static assent.jta.internal.Jdbc.startsWithWrite;
 
 import assent.client.internal.OwnSql;
+import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.LatestReads;
 import assent.jta.internal.ServerWrites;
 import assent.jta.internal.StatementWatch;
@@ -343,6 +344,10 @@ final class Session implements InvocationHandler {
             Object result = forward(rows, method, args);
             if (outside) {
                 outsideRule.noteWrite();
+            }
+            if (outside && lease != null) { // Agroal refuses such a statement
+                jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a ResultSet of a suspended "
+                        + "transaction changes a row, which shares the outcome of that one. Run the query in the inner one");
             }
             return result;
         });

@@ -95,8 +95,13 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
             case "equals" -> proxy == values[0];
             case "getConnection" -> self;
             case "close" -> watch.close();
-            default -> each.getName().startsWith("execute") ? execute(watch, (Statement) result, each, values, prepared)
-                    : Jdbc.forward(result, each, values);
+            default -> {
+                if (each.getName().endsWith("Batch") && !outside && TransactionSynchronizationManager.isSynchronizationActive()) {
+                    LocalScope.find().savepoints.noteBatch(each.getName());
+                }
+                yield each.getName().startsWith("execute") ? execute(watch, (Statement) result, each, values, prepared)
+                        : Jdbc.forward(result, each, values);
+            }
         });
         return routeCheck.protect((Framework.Tracked) self, statement, type, prepared);
     }

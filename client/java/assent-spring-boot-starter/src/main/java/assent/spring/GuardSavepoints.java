@@ -12,6 +12,10 @@ final class GuardSavepoints {
     /** Whether an earlier one has rolled back since that statement, and whether a write has followed such a rollback. */
     private boolean hasUndoneGuard;
     private boolean hasUnguardedWrite;
+    /** Whether a batch has got an entry since the latest savepoint, and whether such an entry has survived its rollback. */
+    private boolean hasNewEntry;
+    private boolean hasStaleEntry;
+    private boolean hasRunStaleEntry;
 
     void noteGuardStatement() {
         hasInnerSavepoint = false;
@@ -24,6 +28,8 @@ final class GuardSavepoints {
     }
 
     void noteSavepoint(boolean isRollback) {
+        hasStaleEntry |= isRollback && hasNewEntry;
+        hasNewEntry = false;
         if (isRollback) {
             hasUndoneWork |= hasInnerSavepoint;
             hasUndoneGuard = !hasInnerSavepoint;
@@ -32,9 +38,19 @@ final class GuardSavepoints {
         }
     }
 
+    /** {@code method} is a statement's, and ends with "Batch". */
+    void noteBatch(String method) {
+        hasRunStaleEntry |= hasStaleEntry && method.startsWith("execute");
+        hasNewEntry = method.equals("addBatch");
+        hasStaleEntry &= hasNewEntry;
+    }
+
     /** Call it before the commit of guard rows. The work within a savepoint may be optional. */
     void checkCommit(DoubtPolicy doubts, String method) {
-        if (hasUndoneWork) {
+        if (hasRunStaleEntry) {
+            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, method + " executes a batch with an entry that a "
+                    + "rollback to a savepoint has not removed. Execute or clear the batch within each savepoint");
+        } else if (hasUndoneWork) {
             doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, "a savepoint has undone part of the guarded work "
                     + "of " + method + ", but a repetition skips all of it. Let the exception pass, or set the savepoint before "
                     + "the guard");

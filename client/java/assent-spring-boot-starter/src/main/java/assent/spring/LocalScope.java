@@ -24,7 +24,7 @@ final class LocalScope implements TransactionSynchronization {
     private static final String POSTGRESQL_ABORTED = "25P02";
     /** The server is asked about every other statement. MySQL runs the text of a comment that begins with "!". */
     private static final Pattern CANNOT_END = Pattern.compile("(?is)(?:[\\s(]++|--[^\\n]*+|/\\*(?!M?!).*?\\*/)*+"
-            + "(?:select|insert|update|delete|merge|replace|with|show|(savepoint|release|rollback\\s+to))\\b");
+            + "(?:select|insert|update|delete|merge|replace|with|show|release|(savepoint|(rollback\\s+to)))\\b");
 
     final GuardSavepoints savepoints = new GuardSavepoints();
     private MissedIncrements increments = new MissedIncrements();
@@ -64,8 +64,14 @@ final class LocalScope implements TransactionSynchronization {
         }
         boolean mayFailLater = statement.getFetchSize() != 0 && !Jdbc.startsWithWrite(sql); // in a fetch, or in close()
         failed = mayFailLater ? connection : failed;
-        if (!hasSavepoint && sql != null) {
-            markIfNeeded(connection, sql, mayFailLater);
+        Matcher harmless = CANNOT_END.matcher(sql == null ? "" : sql);
+        boolean isHarmless = harmless.lookingAt();
+        if (isHarmless && harmless.group(1) != null) {
+            noteSavepoint(harmless.group(2) != null);
+        } else if (!hasSavepoint && sql != null && (!isHarmless || mayFailLater) && writer == connection) {
+            hasSavepoint = true;
+            hasMarker = connection.getMetaData().getDatabaseProductName().matches("MariaDB|MySQL")
+                    && runSql(connection, "savepoint assent_call") == null;
         }
         try {
             Object result = execution.run();
@@ -81,17 +87,6 @@ final class LocalScope implements TransactionSynchronization {
             hasLostWrites |= writer != null && MYSQL_ABORTED.contains(e.getErrorCode());
             hasFailedInBulk |= writer != null && BulkInserts.mayHaveUndoneWrites(connection, e);
             throw e;
-        }
-    }
-
-    private void markIfNeeded(Connection connection, String sql, boolean mayFailLater) throws SQLException {
-        Matcher harmless = CANNOT_END.matcher(sql);
-        if (harmless.lookingAt() && (!mayFailLater || harmless.group(1) != null)) {
-            hasSavepoint = harmless.group(1) != null;
-        } else if (writer == connection) {
-            hasSavepoint = true;
-            hasMarker = connection.getMetaData().getDatabaseProductName().matches("MariaDB|MySQL")
-                    && runSql(connection, "savepoint assent_call") == null;
         }
     }
 

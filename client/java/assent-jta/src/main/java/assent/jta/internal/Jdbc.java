@@ -15,7 +15,8 @@ public final class Jdbc {
     public static final String LEADING = "(?is)(?:\\s++|--[^\\n]*+|/\\*.*?\\*/)*+";
     /** Its first group is null unless the statement inserts, and its second is the table. */
     public static final Pattern TARGET = Pattern.compile(LEADING
-            + "(?:(insert|replace|merge)\\b[\\w\\s]*?\\binto|update|delete\\s+from)\\s+(?:\\S+\\.)?[`\"]?(\\w+)");
+            + "(?:(insert|replace|merge)\\b[\\w\\s]*?\\binto|update|delete\\s+from)\\s+(?:(?:ignore|low_priority|only)\\s+)*"
+            + "(?:\\S+\\.)?[`\"]?(\\w+)");
     private static final Pattern WRITES = Pattern.compile(LEADING + "(?:insert|replace|merge|update|delete)\\b");
     private static final Pattern WRITES_AND_RETURNS = Pattern.compile(
             "(?is)\\b(?:insert|replace|merge|update|delete)\\b.*\\b(?:returning|output)\\b|^\\W*call\\b");
