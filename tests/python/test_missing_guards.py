@@ -15,6 +15,7 @@ import django.urls
 import fastapi.testclient
 import flask
 import httpx
+import pydantic
 import pytest
 import requests
 import servers
@@ -62,6 +63,12 @@ def test_a_step_without_a_compensation(assent_client, caplog, undo, fields, repo
 def test_a_step_whose_urls_are_empty(caplog, undo, payload, report):
     with expect_report(report, "only empty URLs", caplog):
         assent.Step("", undo, payload)
+
+
+@pytest.mark.parametrize("kind, report", [(pydantic.SecretStr, "logged"), (str, "")])
+def test_a_payload_with_a_masked_secret(caplog, kind, report):
+    with expect_report(report, "for a secret", caplog):
+        assent.Step("http://127.0.0.1/", "", pydantic.create_model("Gift", code=(kind, ...))(code="*" * 10))
 
 
 def test_the_node_logs_a_page_that_counts_as_success(assent_client, tmp_path_factory):

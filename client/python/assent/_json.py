@@ -9,6 +9,10 @@ from collections.abc import Mapping
 from decimal import Decimal
 from typing import Any
 
+from ._scope import warn_once
+
+MASK = '"**********"'  # as pydantic writes a SecretStr
+
 
 def decode(text: bytes) -> Any:
     return json.loads(text, parse_float=Decimal)
@@ -39,7 +43,10 @@ def encode(value: object) -> str:
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         return encode({field.name: getattr(value, field.name) for field in dataclasses.fields(value)})
     if hasattr(value, "model_dump") and not isinstance(value, type):  # pydantic, in the form that the model reads
-        return encode(value.model_dump(mode="json", by_alias=True))
+        text = encode(value.model_dump(mode="json", by_alias=True))
+        if MASK in text and "Secret" in repr(value):
+            warn_once(f"a payload of {type(value).__name__} is sent with {MASK} for a secret: send its value instead")
+        return text
     return encode_plain(value)
 
 
