@@ -361,6 +361,23 @@ def test_a_comment_does_not_hide_an_update_of_no_row(run_consumer, caplog):
 
 
 @STACKS
+def test_a_refusal_after_a_commit_is_not_reported_as_one(run_consumer, caplog):
+    """The saga would roll back, and without a compensation nothing would find the unfinished branch."""
+    async def test(layer, guard, account):
+        _scope.warn_once.cache_clear()
+        with pytest.raises((assent.Refused, assent.Error)) as raised:
+            async with enter(guard.enter(layer.handle, make_request("action", account))):
+                await layer.add(account, 1)
+                await (layer.end if type(layer) is stacks.Driver else layer.execute)("commit")
+                await layer.execute("select count(*) from account")
+                raise assent.Refused("sold out")
+        is_hidden = layer.driver.startswith(("sqlite", "psycopg2")) and "ended its own transaction" in caplog.text
+        assert is_hidden or "before its work had finished" in str(raised.value)
+
+    assert run_consumer(test) == 1
+
+
+@STACKS
 def test_an_update_that_adds_nothing_has_not_missed_its_row(run_consumer, caplog):
     async def test(layer, guard, account):
         with expect_report("", "no row", caplog):

@@ -134,6 +134,7 @@ class Database:
         self._is_busy = False  # the session has a transaction of ours, or its state is unknown
         self._had_autocommit = False
         self.is_rollback_only = False
+        self.has_committed = False  # the application has, within its block
         self.has_kept_writes = False  # in a table without transactions, or by a commit after a rollback
         self.deadline: float | None = None  # ends a branch's waits for locks; set it before the first statement
         self._replaced: list[tuple[object, str, object]] = []  # with what an instrumentation had put in its place
@@ -266,6 +267,7 @@ class Database:
     def note_commit(self, commit: Callable[[], object] = int) -> object:
         """After a rollback, no guard row shows that work has been committed."""
         self.has_kept_writes |= self.is_rollback_only
+        self.has_committed = True
         return commit()
 
     async def begin(self, is_fenced: bool = False, prepared_id: str = "") -> None:

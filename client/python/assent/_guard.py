@@ -14,7 +14,15 @@ from ._database import ENDED, GUARD_TABLE, check_table_name
 from ._driver_writes import check_consumer, watch_consumer
 from ._error_responses import OF_DELIVERY, find_outcome
 from ._errors import Error, Refused
-from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, current_handler, is_left_by_return
+from ._handler import (
+    Handler,
+    HeldBlock,
+    Result,
+    UnsuccessfulResponse,
+    classify_exception,
+    current_handler,
+    is_left_by_return,
+)
 from ._held_blocks import announce_hold, await_held_blocks
 from ._local import Local, is_connector, open_local
 from ._overwrites import LOST_IN_BLOCK, Overwrites, RepeatableOverwrites
@@ -431,6 +439,8 @@ class GuardedBlock:
                 warn_once(ENDED_EARLY)
             return
         with contextlib.suppress(Exception):  # PostgreSQL's transaction has failed, but not ended
+            if classify_exception(error) == "FAILURE":  # no repetition would find the unfinished rows
+                self._may_have_escaped = database.has_committed or await self._rows.is_committed()
             database.has_kept_writes |= not await self._rows.is_unchanged()
 
     async def _finish(self, verdict: str) -> None:
@@ -443,6 +453,7 @@ class GuardedBlock:
         if not await finish_rows(self._local, self._rows):
             self._may_have_escaped = not has_transaction
             raise Error("CONFLICT", ENDED)
+        database.has_committed |= not has_transaction
 
     async def _note_commit(self, on_commit: Callable[[], Awaitable[object]] | None) -> None:
         self.is_committed = True
@@ -492,6 +503,7 @@ class GuardedBlock:
             ongoing.add(self._call.op)
         with contextlib.suppress(UnsuccessfulResponse):
             async with stack:
+                self._may_have_escaped |= result == "FAILURE" and self._local.database.has_committed
                 if result in ("FAILURE", "ERROR") or (result == "ONGOING" and not self._has_written):
                     raise UnsuccessfulResponse
                 if result == "ONGOING" and self._may_be_partial:

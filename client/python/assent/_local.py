@@ -22,7 +22,7 @@ from ._foreign import read_error_code
 from ._handler import current_handler
 from ._late_tasks import watch_connection
 from ._local_settings import LocalSettings
-from ._missed_rows import MissedRows, note_outside_result
+from ._missed_rows import COMMITTING, MissedRows, note_outside_result
 from ._overwrites import Overwrites
 from ._savepoints import Effect, Markers, find_scope, follow_savepoints, parse_savepoints
 from ._scope import Block, current, get_handler_scope, is_incidental, warn_once
@@ -98,6 +98,7 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
         ):  # a function's settings also affect later queries
             local.writing_transactions = local.transactions
         local.note_row_count(str(sql), is_write)
+        local.note_commit(str(sql))
     if commands:
         if (markers := find_markers(driver)) is None:
             follow_savepoints(connection, label(), commands)
@@ -163,6 +164,12 @@ class Local:
             is_update = found[0].startswith("update")
             if has_written or not is_update:
                 written[found[1]] = written.get(found[1]) or is_update
+
+    def note_commit(self, sql: str) -> None:
+        """If this statement of the application commits.  PostgreSQL can be asked instead."""
+        if not self.database.HAS_SETTINGS:
+            verb = read_start(sql, 32)
+            self.database.has_committed |= bool(COMMITTING.match(verb)) if self.database.KINDS else verb == "commit"
 
     def report_missed_rows(self) -> None:
         for table in self.missed.list_tables():
@@ -289,6 +296,7 @@ class Local:
             self.note_row_count(sql, False)
 
         def count(sql: str) -> None:
+            self.note_commit(sql)
             self._reads_only = self._reads_only and read_start(sql, 6) == "select" and not calls_routine(sql)
             if (found := WRITE.match(read_start(sql))) and not found[1].startswith("assent_"):
                 self.driver_writes += 1

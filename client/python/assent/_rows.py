@@ -141,6 +141,14 @@ class Rows:
         found = await self._select(self._call.xid if self._is_shared else self._key)
         return found is not None and found[0] == self._state
 
+    async def is_committed(self) -> bool:
+        """Whether the rows of `enter()` are known to belong to a transaction that has ended."""
+        if not self._database.HAS_SETTINGS:
+            return not await self._database.has_transaction() and await self.is_unchanged()
+        sql = f"select 1 from {self._table} where xid = ? and branch = ? and state < 0 and pg_catalog.age(xmin) > 0"
+        key = self._call.xid if self._is_shared else self._key
+        return await self._database.execute(sql, key, self._call.branch) is not None
+
     async def _replace_state(self, key: str, old: int, new: int) -> bool:
         """In one round trip.  False: the row does not have the state `old`."""
         database = self._database

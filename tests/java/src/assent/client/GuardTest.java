@@ -185,6 +185,15 @@ class GuardTest {
 
     @ParameterizedTest
     @MethodSource("databases")
+    void aRefusalAfterACommitIsAnError(String url) {
+        assertTrue(assertThrows(SQLException.class, () -> handle(url, "refusing-late", "action", (connection, call) -> {
+            connection.commit();
+            throw new Guard.Refusal("sold out");
+        })).getMessage().contains("was committed before its work had finished"));
+    }
+
+    @ParameterizedTest
+    @MethodSource("databases")
     void anEffectThatCommitsAndThenReturnsRunsOnce(String url) throws Exception {
         int account = World.openAccount(url);
         for (int i = 0; i < 2; i++) {

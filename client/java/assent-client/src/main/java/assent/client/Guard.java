@@ -251,7 +251,15 @@ public final class Guard {
             GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);
             Verdict verdict = CallSites.noteEntry(call, fenced ? rows.enter() : rows.enterUnfinished(), effect, requestHash);
             if (verdict == Verdict.RUN) {
-                effect.apply(connection, call);
+                try {
+                    effect.apply(connection, call);
+                } catch (Refusal e) { // without a repetition or compensation, nothing else would notice an early commit
+                    if (!fenced && call.op().equals("action") && !connection.isClosed()
+                            && LocalTransaction.rollBack(connection, e)) {
+                        rows.checkFinished();
+                    }
+                    throw e;
+                }
                 // If the effect swallows an error that ended the transaction, the commit would still succeed:
                 // PostgreSQL turns it into a rollback, and MariaDB has begun another after a deadlock.
                 if (!fenced && connection.isClosed()) {

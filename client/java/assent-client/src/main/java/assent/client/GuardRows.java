@@ -139,6 +139,20 @@ final class GuardRows {
         return row.found && (row.state == TRIED || row.state == CONFIRMED);
     }
 
+    /** After a failed call has rolled back. Throws if it has committed a part of its work. */
+    void checkFinished() throws SQLException {
+        Row found = execute("select state, token, 2 from assent_branch where xid in (?, ?) and branch = ? and state < 0",
+                call.xid(), scopedKey == null ? call.xid() : scopedKey, call.branch());
+        if (found.found) {
+            throw describeUnfinished(found.state);
+        }
+    }
+
+    private SQLException describeUnfinished(int state) {
+        return new SQLException("the local transaction of branch " + call.branch() + " of " + call.xid() + " was committed "
+                + "before its work had finished. Repair the data, then correct the state " + state + " in assent_branch");
+    }
+
     /** Whether a {@link Message} has ever committed here. It may read the entire table. */
     boolean hasSentMessage() throws SQLException {
         return run(statement -> statement.getResultSet().next(),
@@ -196,9 +210,7 @@ final class GuardRows {
             }
         }
         if (row.found && row.state <= -TRIED && row.state >= -CANCELLED) {
-            throw new SQLException("the local transaction of branch " + call.branch() + " of " + call.xid()
-                    + " was committed before its work had finished. Repair the data, then correct the state " + row.state
-                    + " in assent_branch");
+            throw describeUnfinished(row.state);
         }
         if (row.found && row.state != RETRIABLE && (row.state < TRIED || row.state > TOMBSTONE)) {
             throw new SQLException("a guard row of " + call.xid() + " has the unknown state " + row.state);
