@@ -246,6 +246,17 @@ class ParticipantTest {
             });
         }
 
+        @PostMapping("/action/forwards/{id}")
+        void forward(HttpServletRequest request, HttpServletResponse response) throws Exception {
+            dropStatus(request);
+            request.getRequestDispatcher("/soldOut").forward(request, response);
+        }
+
+        @PostMapping("/soldOut")
+        String showPage() {
+            return "sold out";
+        }
+
         @PostMapping("/action/sends/{client}/{method}/{status}")
         void send(@PathVariable("client") String client, @PathVariable("method") String method,
                 @PathVariable("status") int status, HttpServletRequest request, HttpServletResponse response) throws Exception {
@@ -382,8 +393,8 @@ class ParticipantTest {
                     "refused".equals(list), list == null);
             assertEquals(List.of(), collectWarnings("assent.spring", "This may be",
                     () -> assertEquals(200, send(port, "y" + port, "action", "advised/declined", 0).statusCode())));
-            for (String path : List.of("dropsStatus", "dropsException", "advised/before", "advised/within")) {
-                int status = path.equals("dropsStatus") ? 409 : 500;
+            for (String path : List.of("dropsStatus", "forwards", "dropsException", "advised/before", "advised/within")) {
+                int status = path.matches("dropsStatus|forwards") ? 409 : 500;
                 List<String> warnings = collectWarnings("assent.spring", "This may be", () -> assertEquals(
                         "refused".equals(list) ? status : 200,
                         send(port, "x" + port, "action", path, 0).statusCode()));

@@ -781,6 +781,19 @@ class StepsTest {
     }
 
     @Test
+    void aJoinedWriteToATableWithoutTransactionsFlagsTheRollback() throws Exception {
+        Service.connect(MARIADB).execute("create or replace table seat (n int) engine = MEMORY");
+        try (Service s = new Service(MARIADB, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-b")) {
+            for (String sql : List.of("do (select count(*) from seat)", "insert into seat values (1)")) {
+                String xid = s.run(false, () -> s.call(s, () -> s.jdbc().execute(sql)));
+                assertEquals(sql.startsWith("insert") ? "HEURISTIC" : "", CLIENT.status(xid).outcome());
+            }
+        } finally {
+            Service.connect(MARIADB).execute("drop table seat");
+        }
+    }
+
+    @Test
     void onlyWhatATaskHasDoneFlagsTheRollback() {
         int account = openAccount(POSTGRESQL);
         Service service = SERVICES.get(0);

@@ -431,6 +431,11 @@ final class Pool {
             }
             boolean onlyRead = writeWatch != null && branch.id.isLocal() && needsReadOnlyVote() && writeWatch.hasOnlyRead();
             checkSavepoints();
+            if (!onlyRead && transaction.completion.isNested() && session.isMysql() && session.hasIrreversibleChanges()) {
+                String reason = "a table at " + resource.name() + " has no transactions, so no rollback undoes its changes";
+                jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, reason + ". Use InnoDB");
+                transaction.completion.children().recordOutsideWrite(reason);
+            }
             if (countsAsWriter()) {
                 return onlyRead ? Vote.READ : Vote.WROTE;
             }

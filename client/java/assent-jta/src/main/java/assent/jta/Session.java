@@ -447,6 +447,16 @@ final class Session implements InvocationHandler {
         return checked.run();
     }
 
+    /** MariaDB and MySQL, before a prepare. The server's warning covers the entire transaction. */
+    boolean hasIrreversibleChanges() throws SQLException {
+        if (!used) {
+            return false;
+        }
+        execute("savepoint assent_check");
+        execute("rollback to savepoint assent_check");
+        return hasKeptChanges();
+    }
+
     /** MariaDB and MySQL, right after a rollback: whether it has left changes in a table of an engine such as MyISAM. */
     boolean hasKeptChanges() {
         try (Statement statement = driver.createStatement(); ResultSet warnings = statement.executeQuery("show warnings")) {

@@ -246,6 +246,11 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         }
 
         @Override
+        public boolean hasRefused() {
+            return guardStatus != 200;
+        }
+
+        @Override
         public void noteException() {
             guardStatus = hasLeftGuard ? guardStatus : 500;
         }

@@ -1,6 +1,7 @@
 package assent.spring.web;
 
 import assent.client.internal.HandlerWatch;
+import jakarta.servlet.DispatcherType;
 import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
 import org.springframework.core.Ordered;
@@ -25,7 +26,9 @@ final class ParticipantInterceptor implements WebMvcConfigurer, AsyncHandlerInte
 
     @Override
     public boolean preHandle(HttpServletRequest request, HttpServletResponse response, Object handler) {
-        filter.watchCall(request, String.valueOf(request.getAttribute(HandlerMapping.BEST_MATCHING_PATTERN_ATTRIBUTE)));
+        if (request.getDispatcherType() != DispatcherType.FORWARD || !HandlerWatch.CURRENT.get().hasRefused()) {
+            filter.watchCall(request, String.valueOf(request.getAttribute(HandlerMapping.BEST_MATCHING_PATTERN_ATTRIBUTE)));
+        }
         return true;
     }
 
