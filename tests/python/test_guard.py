@@ -283,6 +283,20 @@ def test_a_transaction_that_the_driver_has_not_noticed_is_refused(server, connec
     assert not server.run(f"select 1 from account where id = '{server.account}+'")
 
 
+@pytest.mark.parametrize("server", ["mariadb", "mysql"], indirect=True)
+def test_a_copy_of_the_table_without_its_key_is_refused(server, connection):
+    server.run(f"create table copy_{server.account} as select * from assent_branch where false")
+    guard = assent.Guard(key=None, table=f"copy_{server.account}")
+    with pytest.raises(assent.Error, match="lacks its primary key"), guard.enter(connection, make_request("try", "x")):
+        pass
+    server.run(f"alter table copy_{server.account} add primary key (xid, branch)")
+    assert get_status(guard, connection, make_request("try", "x")) == 200
+    server.run(f"create view view_{server.account} as select * from copy_{server.account}")
+    assert get_status(assent.Guard(key=None, table=f"view_{server.account}"), connection, make_request("try", "x")) == 200
+    server.run(f"drop view view_{server.account}")
+    server.run(f"drop table copy_{server.account}")
+
+
 @pytest.mark.parametrize("token", ["", "5"])
 @pytest.mark.parametrize("op", ["confirm", "cancel"])
 def test_unfinished_work_refuses_every_later_call(sqlite, op, token):

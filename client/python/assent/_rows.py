@@ -41,6 +41,18 @@ from scoped s left join plain p on true"""
 # The row whose token identifies a database with steps.  Its state is 0, which nothing prunes.
 IDENTITY_KEY = "assent-steps", "database"
 
+keyed_tables: set[tuple[object, str]] = set()  # with their databases
+
+
+async def check_key(database: Database, table: str) -> None:
+    """Without one, MySQL's upsert always inserts, so that every repetition would count as the first call."""
+    if "mysql" in database.KINDS and (known := (database.get_name(), table)) not in keyed_tables:
+        has_key = await database.execute(f"show index from {table} where Non_unique = 0 and Column_name = 'xid'")
+        views = "select 1 from information_schema.views where table_name = ?"  # which show no index
+        if not has_key and not await database.execute(views, table.rpartition(".")[2]):
+            raise Error("CORRUPT", f"the table {table} lacks its primary key (xid, branch), as after a copy: add it")
+        keyed_tables.add(known)
+
 
 async def read_identity(database: Database, table: str) -> str | None:
     sql = f"select token from {table} where xid = ? and branch = ?{database.NO_SNAPSHOT}"
@@ -87,6 +99,7 @@ class Rows:
 
     async def enter(self) -> str:
         """Lock and update the rows.  Return the verdict, or for a query COMMITTED or ABORTED."""
+        await check_key(self._database, self._table)
         if self._first == UNBOUND and not self._has_scope and await self._replace_state(self._key, TRIED, -CONFIRMED):
             return "RUN"
         row = await self._lock_branch()

@@ -10,6 +10,7 @@ import assent.test.World;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.sql.Statement;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
@@ -180,6 +181,20 @@ class GuardTest {
                 assertTrue(assertThrows(SQLException.class, () -> handle(url, xid, next, NOTHING)).getMessage()
                         .contains("was committed before its work had finished"));
             }
+        }
+    }
+
+    @Test
+    void aCopyOfTheTableWithoutItsKeyIsRefused() throws Exception {
+        databases();
+        try (Connection connection = World.plain(World.MARIADB + "?connectTimeout=90000").getConnection();
+                Statement statement = connection.createStatement()) { // each URL is checked once
+            Guard guard = Guard.unsigned(new SingleConnectionDataSource(connection, true));
+            statement.execute("create temporary table assent_branch as select * from assent_branch where false");
+            assertTrue(assertThrows(SQLException.class, () -> guard.consumeMessage("credits", name -> "copied", NOTHING))
+                    .getMessage().contains("lacks its primary key"));
+            statement.execute("alter table assent_branch add primary key (xid, branch)");
+            assertTrue(guard.consumeMessage("credits", name -> "copied", NOTHING));
         }
     }
 

@@ -7,7 +7,9 @@ import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.SQLFeatureNotSupportedException;
+import java.util.Objects;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 
 /** The guard rows of one call, as docs/reference/branch-identity.md specifies them. */
 final class GuardRows {
@@ -36,6 +38,8 @@ final class GuardRows {
     private static final String AND_LOCK = " and pg_advisory_xact_lock(hashtext('assent confirms'), hashtext(xid))::text = ''"
             + " and " + DURABLE + " is not null";
     private static final Set<String> PRODUCTS = Set.of("PostgreSQL", "MariaDB", "MySQL");
+    /** The hashes of their URLs, which may contain a password. */
+    private static final Set<Integer> KEYED_DATABASES = ConcurrentHashMap.newKeySet();
 
     /** {@code found} is false if the row did not exist before this call. {@code next} was read with it, or is null. */
     private record Row(int state, long token, boolean found, Row next) {
@@ -155,8 +159,11 @@ final class GuardRows {
 
     /** Whether a {@link Message} has ever committed here. It may read the entire table. */
     boolean hasSentMessage() throws SQLException {
-        return run(statement -> statement.getResultSet().next(),
-                "select 1 from assent_branch where branch = '00' and state = ? limit 1", TRIED);
+        return hasRow("select 1 from assent_branch where branch = '00' and state = ? limit 1", TRIED);
+    }
+
+    private boolean hasRow(String sql, Object... values) throws SQLException {
+        return run(statement -> statement.getResultSet().next(), sql, values);
     }
 
     /** Like {@link #enter}, but {@code RUN} negates the state, so that a commit during the work does not record it as done. */
@@ -255,9 +262,23 @@ final class GuardRows {
         if (postgresql) {
             return execute(INSERT + OR_LOCK + ", " + DURABLE, state, token, key, call.branch());
         }
+        checkKey();
         // To read a new row that begins a page would also lock the gap before it.
         return run(PreparedStatement::getUpdateCount, UPSERT, state, token, key, call.branch()) == 1
                 ? new Row(state, token, false, null) : select(key, "calls");
+    }
+
+    /** Without one, MySQL's upsert always inserts, so that every repetition would count as the first call. */
+    private void checkKey() throws SQLException {
+        int database = Objects.hashCode(connection.getMetaData().getURL());
+        if (KEYED_DATABASES.contains(database)) {
+            return;
+        }
+        if (!hasRow("show index from assent_branch where Non_unique = 0 and Column_name = 'xid'") // a view has none
+                && !hasRow("select 1 from information_schema.views where table_name = 'assent_branch'")) {
+            throw new SQLException("the table assent_branch lacks its primary key (xid, branch), as after a copy: add it");
+        }
+        KEYED_DATABASES.add(database);
     }
 
     private Row select(String key, String calls) throws SQLException {
