@@ -352,6 +352,21 @@ class EscapeTest {
     }
 
     @Test
+    void aWriteThatCloseWasMeantToDiscardCausesAWarning(CapturedOutput output) throws Exception {
+        try (ConfigurableApplicationContext context = start(c -> { })) {
+            for (String sql : List.of("select 1", "update account set balance = 1 where id = " + account)) {
+                run(context, () -> assertDoesNotThrow(() -> {
+                    try (Connection connection = context.getBean("bank-b", DataSource.class).getConnection()) {
+                        connection.setAutoCommit(false);
+                        connection.createStatement().execute(sql);
+                    }
+                }));
+                assertEquals(sql.startsWith("update"), output.getAll().contains("is closed after setAutoCommit(false)"));
+            }
+        }
+    }
+
+    @Test
     void anUpdatableRowOfASuspendedTransactionCausesAWarning(CapturedOutput output) throws Exception {
         try (ConfigurableApplicationContext context = start(c -> { })) {
             TransactionTemplate inner = new TransactionTemplate(context.getBean(PlatformTransactionManager.class));

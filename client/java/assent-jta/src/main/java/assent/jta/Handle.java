@@ -23,6 +23,8 @@ final class Handle implements InvocationHandler {
     private final Pool.Lease lease;
     private final Connection target;
     private final RouteCheck routeCheck;
+    /** The branch's count of writes when the application turned auto-commit off, as for a transaction of its own; or -1. */
+    private long earlierWrites = -1;
 
     /** Agroal and pgjdbc refuse to roll back to a savepoint of their own in a branch. */
     private record SqlSavepoint(int getSavepointId, String getSavepointName) implements Savepoint {
@@ -65,7 +67,11 @@ final class Handle implements InvocationHandler {
             throw (name.equals("commit") || name.equals("setAutoCommit")) && !lease.isReleased() ? lease.refuseCommit(e) : e;
         }
         Class<?> type = method.getReturnType();
-        if (name.equals(lease.isPostgresql() ? "setSchema" : "setCatalog")) {
+        if (name.equals("setAutoCommit") && earlierWrites < 0) {
+            earlierWrites = lease.tables().countWrites();
+        } else if (name.equals("close") && earlierWrites >= 0 && lease.tables().countWrites() > earlierWrites) {
+            lease.reportClosedTransaction();
+        } else if (name.equals(lease.isPostgresql() ? "setSchema" : "setCatalog")) {
             lease.noteSchema(target, args[0]);
         } else if (Statement.class.isAssignableFrom(type)) {
             lease.checkSchema();

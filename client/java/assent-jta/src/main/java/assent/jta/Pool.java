@@ -289,6 +289,12 @@ final class Pool {
             return session.mayHaveChangedSchema();
         }
 
+        void reportClosedTransaction() {
+            jta.doubtPolicy().warn(DoubtfulWork.CLOSED_SESSIONS, DoubtPolicy.Refusal.NEVER, "a connection to " + resource.name()
+                    + " is closed after setAutoCommit(false) and a write. Within a JTA transaction or a joined request, that "
+                    + "does not roll back. To discard the write, use a savepoint; otherwise remove setAutoCommit()");
+        }
+
         void reportJdbiTransaction() {
             jta.reportListedDoubt(DoubtfulWork.JDBI_TRANSACTIONS, "Jdbi runs a transaction at " + resource.name() + " within a "
                     + "JTA transaction, and so does not roll back. If its exception is caught, its writes commit. Let the "

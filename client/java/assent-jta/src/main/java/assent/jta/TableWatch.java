@@ -82,6 +82,7 @@ final class TableWatch {
     /** These are estimates from the statements and their results. */
     private boolean hasQueried;
     private boolean hasChangedRows;
+    private long writes;
     private boolean hasCountedRows;
     private boolean hasMissedRows;
     private boolean hasCalledAt;
@@ -108,6 +109,10 @@ final class TableWatch {
         return sql != null && PLAIN_INSERT.matcher(sql).lookingAt();
     }
 
+    long countWrites() {
+        return writes;
+    }
+
     long countStatements() {
         return statements;
     }
@@ -125,6 +130,7 @@ final class TableWatch {
         firstQuery = hasQueried ? firstQuery : transaction.findBoundary();
         hasQueried |= isQuery;
         hasChangedRows |= changes;
+        writes += changes ? 1 : 0;
         hasCountedRows |= changes && !isQuery;
         hasMissedRows |= !changes && transaction.completion.isNested() && Jdbc.startsWithWrite(sql);
         hasCalledAt = hasCalledAt || session.isMysql() && sql != null && BEGINS_AT.matcher(sql).find();
