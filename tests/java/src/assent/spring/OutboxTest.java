@@ -314,6 +314,7 @@ class OutboxTest {
     @ParameterizedTest
     @ValueSource(booleans = {false, true})
     void aSavepointInSqlUndoesAMissedIncrement(boolean rollsBack) {
+        World.openAccount(World.MARIADB);
         List<String> warnings = collectWarnings(OwnMariadbPool.class, "bank-b",
                 (pool, outbox) -> commit(new JdbcTransactionManager(pool), () -> {
                     JdbcTemplate jdbc = new JdbcTemplate(pool);
@@ -323,6 +324,16 @@ class OutboxTest {
                     jdbc.execute(rollsBack ? "rollback to bike" : "release savepoint bike");
                 }));
         assertEquals(!rollsBack, warnings.toString().contains("no row of account"), warnings.toString());
+    }
+
+    @Test
+    void aCaughtErrorOfTheMetadataCausesAWarning() {
+        assertWarning("has caught an SQL error", OwnPool.class, "bank-a",
+                (pool, outbox) -> commit(new JdbcTransactionManager(pool), () -> {
+                    outbox.send(url, null, 1);
+                    assertThrows(SQLException.class,
+                            () -> DataSourceUtils.getConnection(pool).getMetaData().getTables(null, null, "%\\", null));
+                }));
     }
 
     @Test

@@ -71,12 +71,9 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
             args[0] = LatestReads.addLock(target, (String) args[0]);
         }
         Object result = Jdbc.forward(target, method, args);
-        boolean exposes = call.equals("unwrap") || !method.getDeclaringClass().getName().startsWith("java.");
-        if ((exposes || call.equals("setSavepoint") || call.equals("rollback")) && !outside
+        if ((call.equals("setSavepoint") || call.equals("rollback")) && !outside
                 && TransactionSynchronizationManager.isSynchronizationActive()) {
-            if (exposes) {
-                LocalScope.find().noteExposure(target);
-            } else if (call.equals("rollback") && args == null) {
+            if (call.equals("rollback") && args == null) {
                 LocalScope.find().noteRollback(target);
             } else {
                 LocalScope.find().noteSavepoint(call.equals("rollback"));

@@ -8,27 +8,36 @@ import assent.jta.internal.EscapeLog;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.ServerWrites.Execution;
+import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.Collections;
+import java.util.IdentityHashMap;
 import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.ClassUtils;
+import org.springframework.util.ReflectionUtils;
 
 /** What has happened within a transaction of a manager other than assent's. */
 final class LocalScope implements TransactionSynchronization {
+    private static final String PGJDBC = "org.postgresql.core.BaseConnection";
     /** A deadlock, and a conflict under MariaDB's {@code innodb_snapshot_isolation}. Both roll back the transaction. */
     private static final Set<Integer> MYSQL_ABORTED = Set.of(1213, 1020);
-    private static final String POSTGRESQL_ABORTED = "25P02";
+    /** Null without pgjdbc. */
+    private static final Method TRANSACTION_STATE = !ClassUtils.isPresent(PGJDBC, LocalScope.class.getClassLoader()) ? null
+            : ClassUtils.getMethodIfAvailable(ClassUtils.resolveClassName(PGJDBC, LocalScope.class.getClassLoader()),
+                    "getTransactionState");
     /** The server is asked about every other statement. MySQL runs the text of a comment that begins with "!". */
     private static final Pattern CANNOT_END = Pattern.compile("(?is)(?:[\\s(]++|--[^\\n]*+|/\\*(?!M?!).*?\\*/)*+"
             + "(?:select|insert|update|delete|merge|replace|with|show|release|(savepoint|(rollback\\s+to)))\\b");
 
     final GuardSavepoints savepoints = new GuardSavepoints();
     private MissedIncrements increments = new MissedIncrements();
-    private boolean usedOwnDatabase;
+    private final Set<Connection> used = Collections.newSetFromMap(new IdentityHashMap<>(2));
     /** That of the first write, and whether it has rolled back since. */
     private Connection writer;
     private boolean hasRolledBack;
@@ -37,8 +46,6 @@ final class LocalScope implements TransactionSynchronization {
     private boolean hasSavepoint;
     private boolean hasLostWrites;
     private boolean hasFailedInBulk;
-    /** That of the latest statement that has failed, or whose failure would not be seen. */
-    private Connection failed;
     private EscapeLog log;
     private String escape;
 
@@ -58,12 +65,11 @@ final class LocalScope implements TransactionSynchronization {
     }
 
     Object runOwnStatement(Statement statement, Connection connection, String sql, Execution execution) throws Throwable {
-        usedOwnDatabase = true;
+        used.add(connection);
         if (OwnSql.find() == OwnSql.GUARD) {
             savepoints.noteGuardStatement();
         }
         boolean mayFailLater = statement.getFetchSize() != 0 && !Jdbc.startsWithWrite(sql); // in a fetch, or in close()
-        failed = mayFailLater ? connection : failed;
         Matcher harmless = CANNOT_END.matcher(sql == null ? "" : sql);
         boolean isHarmless = harmless.lookingAt();
         if (isHarmless && harmless.group(1) != null) {
@@ -82,17 +88,11 @@ final class LocalScope implements TransactionSynchronization {
             }
             return result;
         } catch (SQLException e) {
-            failed = connection;
             increments.noteResult(OwnSql.find() == null ? sql : null, null);
             hasLostWrites |= writer != null && MYSQL_ABORTED.contains(e.getErrorCode());
             hasFailedInBulk |= writer != null && BulkInserts.mayHaveUndoneWrites(connection, e);
             throw e;
         }
-    }
-
-    /** The application has got one of the driver's own objects. */
-    void noteExposure(Connection connection) {
-        failed = connection;
     }
 
     void noteRollback(Connection connection) {
@@ -113,7 +113,7 @@ final class LocalScope implements TransactionSynchronization {
 
     /** Call it before the commit, which succeeds although an error has ended the transaction. */
     void checkErrors(DoubtPolicy doubts, String work) {
-        if (hasLostWrites || failed != null && isAborted(failed)) {
+        if (hasLostWrites || TRANSACTION_STATE != null && used.stream().anyMatch(LocalScope::isAborted)) {
             doubts.report(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.IF_LISTED, work + " has caught an SQL error that has "
                     + "rolled back its earlier writes, but its commit reports success. Let that exception pass");
         } else if (hasRolledBack) { // it may have repeated those writes
@@ -135,10 +135,15 @@ final class LocalScope implements TransactionSynchronization {
         hasMarker = false;
     }
 
-    /** A rollback to a savepoint may have revived a transaction of PostgreSQL. */
+    /** PostgreSQL reports that state with each response, whichever of the driver's objects has got the error. */
     private static boolean isAborted(Connection connection) {
-        SQLException error = runSql(connection, "select 1");
-        return error != null && POSTGRESQL_ABORTED.equals(error.getSQLState());
+        Class<?> type = TRANSACTION_STATE.getDeclaringClass();
+        try {
+            return connection.isWrapperFor(type)
+                    && String.valueOf(ReflectionUtils.invokeMethod(TRANSACTION_STATE, connection.unwrap(type))).equals("FAILED");
+        } catch (SQLException e) { // it has been closed
+            return false;
+        }
     }
 
     /** Returns its error, or null. */
@@ -152,7 +157,7 @@ final class LocalScope implements TransactionSynchronization {
     }
 
     boolean hasUsedOwnDatabase() {
-        return usedOwnDatabase;
+        return !used.isEmpty();
     }
 
     /** Work has been committed outside the transaction, so a rollback is flagged. */
