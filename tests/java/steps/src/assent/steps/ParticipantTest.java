@@ -39,6 +39,7 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.Supplier;
 import java.util.logging.Level;
 import java.util.logging.Logger;
+import java.util.stream.Stream;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
@@ -64,6 +65,8 @@ import org.springframework.web.bind.annotation.ResponseStatus;
 import org.springframework.web.bind.annotation.RestController;
 import org.springframework.web.client.RestTemplate;
 import org.springframework.web.reactive.function.client.WebClient;
+import org.springframework.web.servlet.HandlerInterceptor;
+import org.springframework.web.servlet.handler.MappedInterceptor;
 
 /** A handler with {@code Guard.handle} gets each call twice, on HikariCP and on a pool of assent. */
 class ParticipantTest {
@@ -124,16 +127,23 @@ class ParticipantTest {
             return http.csrf(csrf -> csrf.disable()).build();
         }
 
-        /** It takes the second call for a duplicate. */
         @Bean
-        static Filter skipRepetitions() {
-            Set<String> seen = ConcurrentHashMap.newKeySet();
+        static Filter skipInFilter() {
             return (request, response, chain) -> {
-                String path = ((HttpServletRequest) request).getRequestURI();
-                if (request.getParameter("once") == null || seen.add(path)) {
+                if (!"filter".equals(request.getParameter("skip"))) {
                     chain.doFilter(request, response);
                 }
             };
+        }
+
+        @Bean
+        static MappedInterceptor skipInInterceptor() {
+            return new MappedInterceptor(null, new HandlerInterceptor() {
+                @Override
+                public boolean preHandle(HttpServletRequest request, HttpServletResponse response, Object handler) {
+                    return !"interceptor".equals(request.getParameter("skip"));
+                }
+            });
         }
 
         @Bean
@@ -382,7 +392,8 @@ class ParticipantTest {
                     .headers("Assent-Op", "action", "Assent-Attempt", "1").POST(HttpRequest.BodyPublishers.noBody()).build(),
                     HttpResponse.BodyHandlers.discarding())).toString().contains("may be applied twice"));
             checkFailedCallback(port);
-            checkInterceptedCall(port);
+            checkInterceptedCall(port, jta ? "filter" : "interceptor");
+            checkRefusalBeforeCommit(Guard.unsigned(context.getBean(JdbcTemplate.class).getDataSource()));
             for (String client : List.of("template", "webClient")) {
                 checkRequest(port, client + "/POST", 200, List.of());
                 checkRequest(port, client + "/GET", 409, List.of());
@@ -475,13 +486,19 @@ class ParticipantTest {
         assertEquals(List.of("/action/unguarded/0", "/try/unguarded/0"), paths.stream().sorted().toList());
     }
 
-    private static void checkInterceptedCall(int port) {
-        HttpRequest call = HttpRequest.newBuilder(URI.create("http://127.0.0.1:" + port + "/action/unguarded/0?once"))
-                .header("Assent-Op", "action").POST(HttpRequest.BodyPublishers.noBody()).build();
-        for (boolean isSecond : List.of(false, true)) {
-            assertEquals(isSecond, collectWarnings("assent.spring", "This may be",
-                    () -> HTTP.send(call, HttpResponse.BodyHandlers.discarding())).toString().contains("a filter reports"));
-        }
+    /** The first call precedes any evidence that the path has a handler. */
+    private static void checkInterceptedCall(int port, String skipper) {
+        assertEquals(List.of(false, false, true), Stream.of(skipper, "none", skipper).map(skip -> collectWarnings("assent.spring",
+                "This may be", () -> assertEquals(200, send(port, "z", "action", "unguarded", "-1?skip=" + skip).statusCode()))
+                .toString().contains("interceptor reports success")).toList());
+    }
+
+    private static void checkRefusalBeforeCommit(Guard guard) throws SQLException {
+        Map<String, String> headers = Map.of("Assent-Xid", "" + UUID.randomUUID(), "Assent-Branch", "b", "Assent-Op", "action");
+        assertEquals(409, guard.handle("POST", "/", headers::get, null, (connection, call) ->
+                Participant.register(() -> { }, () -> {
+                    throw new Guard.Refusal("too heavy");
+                }, () -> { })));
     }
 
     private static void checkFailedCallback(int port) throws Exception {
@@ -513,7 +530,7 @@ class ParticipantTest {
         return send(port, xid, op, path, account).body();
     }
 
-    private static HttpResponse<String> send(int port, String xid, String op, String path, int account) throws Exception {
+    private static HttpResponse<String> send(int port, String xid, String op, String path, Object account) throws Exception {
         return HTTP.send(HttpRequest.newBuilder(URI.create("http://127.0.0.1:" + port + "/" + op + "/" + path + "/" + account))
                 .headers("Assent-Xid", xid, "Assent-Branch", "b", "Assent-Op", op).POST(HttpRequest.BodyPublishers.noBody())
                 .build(), HttpResponse.BodyHandlers.ofString());

@@ -11,6 +11,9 @@ import jakarta.persistence.Id;
 import jakarta.persistence.PersistenceContext;
 import jakarta.persistence.Table;
 import jakarta.servlet.Filter;
+import jakarta.servlet.ServletRequestEvent;
+import jakarta.servlet.ServletRequestListener;
+import jakarta.servlet.http.HttpServletRequest;
 import java.io.IOException;
 import java.math.BigDecimal;
 import java.sql.Timestamp;
@@ -153,6 +156,20 @@ class Shop {
         });
         first.setOrder(Ordered.HIGHEST_PRECEDENCE);
         return first;
+    }
+
+    /** It runs the script whose number is in the header {@code At-End}. */
+    @Bean
+    ServletRequestListener lastListener() {
+        return new ServletRequestListener() {
+            @Override
+            public void requestDestroyed(ServletRequestEvent event) {
+                String script = ((HttpServletRequest) event.getServletRequest()).getHeader("At-End");
+                if (script != null) {
+                    runScript(Integer.parseInt(script));
+                }
+            }
+        };
     }
 
     /** It runs within a joined request, but after open-in-view has ended. */

@@ -44,9 +44,11 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
@@ -64,6 +66,7 @@ import org.junit.jupiter.api.function.Executable;
 import org.springframework.beans.BeanUtils;
 import org.springframework.core.task.AsyncTaskExecutor;
 import org.springframework.http.HttpStatus;
+import org.springframework.http.RequestEntity;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.core.PreparedStatementCallback;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
@@ -536,6 +539,20 @@ class StepsTest {
             assertEquals(writes, warnings.size(), warnings.toString());
             assertEquals(writes, readBalance(POSTGRESQL, account));
         }
+    }
+
+    @Test
+    void aListenerThatWritesAfterAJoinedRequestCausesAWarning() {
+        int account = openAccount(POSTGRESQL);
+        CountDownLatch written = new CountDownLatch(1);
+        var request = RequestEntity.post(mixed.url + "/run/" + store(() -> { })).header("At-End", "" + store(() -> {
+            addDirectly(mixed, account, 1);
+            written.countDown();
+        })).build();
+        assertEquals(1, collectWarnings("assent.jta", "A request of another service changes", () -> {
+            mixed.run(false, () -> mixed.context.getBean(RestTemplate.class).exchange(request, String.class));
+            assertTrue(written.await(90, TimeUnit.SECONDS));
+        }).size());
     }
 
     @Test

@@ -11,6 +11,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
@@ -154,19 +155,21 @@ final class SpringTransaction {
     }
 
     private static void commit(PlatformTransactionManager manager, TransactionStatus status) throws SQLException {
-        AtomicBoolean committed = new AtomicBoolean();
+        AtomicInteger ending = new AtomicInteger(TransactionSynchronization.STATUS_UNKNOWN);
         if (TransactionSynchronizationManager.isSynchronizationActive()) {
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
                 public void afterCompletion(int outcome) {
-                    committed.set(outcome == STATUS_COMMITTED);
+                    ending.set(outcome);
                 }
             });
         }
         try {
             manager.commit(status);
         } catch (RuntimeException e) { // also a refusal by an after-commit callback, which comes too late
-            if (committed.get()) {
+            if (e instanceof Guard.Refusal && ending.get() == TransactionSynchronization.STATUS_ROLLED_BACK) {
+                throw e;
+            } else if (ending.get() == TransactionSynchronization.STATUS_COMMITTED) {
                 LOG.log(Level.ERROR, "An afterCommit callback has failed, but its effect and the guard rows have committed. A "
                         + "repetition of the call skips the effect, so the work of this and later callbacks is lost. Do it by "
                         + "hand, and send such work through the outbox", e);

@@ -216,8 +216,8 @@ public final class WorkerWrites {
         Origin origin = findWatchedOrigin();
         if (origin == FILTER) {
             report("filter", location -> LOG.log(Level.WARNING, "A request of another service changes data{0} outside its "
-                    + "caller''s transaction, so no rollback undoes that. Unless this is intended, give the servlet filter an "
-                    + "order above Ordered.HIGHEST_PRECEDENCE + 10", location));
+                    + "caller''s transaction, so no rollback undoes that. Unless this is intended, write in the handler, or in a "
+                    + "servlet filter with an order above Ordered.HIGHEST_PRECEDENCE + 10", location));
         } else if (origin != INDEPENDENT && isSuspect(origin)) {
             log(Level.WARNING, "This may be a mistake");
             if (origin != null) {

@@ -5,11 +5,18 @@ import assent.jta.AssentPropagation;
 import jakarta.servlet.ServletRequestEvent;
 import jakarta.servlet.ServletRequestListener;
 import jakarta.servlet.http.HttpServletRequest;
+import org.springframework.core.Ordered;
 
-/** Marks the thread before any filter runs, so that the writes of filters which precede {@link JoinFilter} are noticed. */
-final class JoinListener implements ServletRequestListener {
+/** Marks the thread before any filter runs, so that the writes of listeners and filters around {@link JoinFilter} count. */
+final class JoinListener implements ServletRequestListener, Ordered {
     /** A request's attribute with a {@link Runnable} for its end. */
     static final String AT_END = JoinListener.class.getName();
+
+    /** The first listener is the last to see the request's end. */
+    @Override
+    public int getOrder() {
+        return HIGHEST_PRECEDENCE;
+    }
 
     @Override
     public void requestInitialized(ServletRequestEvent event) {

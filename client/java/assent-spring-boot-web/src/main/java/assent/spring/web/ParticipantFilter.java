@@ -53,7 +53,7 @@ final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
     @Override
     protected void doFilterInternal(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
             throws ServletException, IOException {
-        request.setAttribute(InterceptedCalls.HAS_PASSED, true);
+        request.setAttribute(InterceptedCalls.DEPTH, InterceptedCalls.SERVLET);
         watchCall(request, null);
         int status = HttpServletResponse.SC_INTERNAL_SERVER_ERROR;
         RequestCommits commits = RequestCommits.watchThread();
