@@ -361,18 +361,21 @@ def test_a_comment_does_not_hide_an_update_of_no_row(run_consumer, caplog):
 
 
 @STACKS
-def test_a_refusal_after_a_commit_is_not_reported_as_one(run_consumer, caplog):
+@pytest.mark.parametrize("error", [assent.Refused("sold out"), ExceptionGroup("tasks", [assent.Refused("sold out")])], ids=str)
+def test_a_refusal_after_a_commit_is_not_reported_as_one(run_consumer, error):
     """The saga would roll back, and without a compensation nothing would find the unfinished branch."""
     async def test(layer, guard, account):
-        _scope.warn_once.cache_clear()
-        with pytest.raises((assent.Refused, assent.Error)) as raised:
+        with pytest.raises(assent.Error, match="before its work had finished"):
             async with enter(guard.enter(layer.handle, make_request("action", account))):
                 await layer.add(account, 1)
                 await (layer.end if type(layer) is stacks.Driver else layer.execute)("commit")
                 await layer.execute("select count(*) from account")
-                raise assent.Refused("sold out")
-        is_hidden = layer.driver.startswith(("sqlite", "psycopg2")) and "ended its own transaction" in caplog.text
-        assert is_hidden or "before its work had finished" in str(raised.value)
+                raise error
+        for _ in range(2):  # a plain refusal leaves nothing
+            with pytest.raises(assent.Refused, match="sold out"):
+                async with enter(guard.enter(layer.handle, make_request("action", f"{account}+"))):
+                    await layer.execute("select 1")
+                    raise error
 
     assert run_consumer(test) == 1
 

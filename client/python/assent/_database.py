@@ -134,7 +134,7 @@ class Database:
         self._is_busy = False  # the session has a transaction of ours, or its state is unknown
         self._had_autocommit = False
         self.is_rollback_only = False
-        self.has_committed = False  # the application has, within its block
+        self.may_have_committed = False  # the application, within its block
         self.has_kept_writes = False  # in a table without transactions, or by a commit after a rollback
         self.deadline: float | None = None  # ends a branch's waits for locks; set it before the first statement
         self._replaced: list[tuple[object, str, object]] = []  # with what an instrumentation had put in its place
@@ -267,7 +267,7 @@ class Database:
     def note_commit(self, commit: Callable[[], object] = int) -> object:
         """After a rollback, no guard row shows that work has been committed."""
         self.has_kept_writes |= self.is_rollback_only
-        self.has_committed = True
+        self.may_have_committed = True
         return commit()
 
     async def begin(self, is_fenced: bool = False, prepared_id: str = "") -> None:
@@ -448,7 +448,7 @@ class PostgreSql(Database):
         await super().create_guard_table(table)
 
     async def limit_lock_wait(self) -> None:
-        await self.execute("set local lock_timeout = '5s'")
+        await self.execute(self.LIMIT_WAIT.format(5000))
 
     async def has_no_changes(self) -> bool:
         """The counts may include the session's transactions of the last second."""

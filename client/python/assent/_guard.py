@@ -228,6 +228,7 @@ class GuardedBlock:
     stored_token = 0
     is_committed = False
     _may_be_partial = False  # a `return` has left it after a write
+    _is_refused = False
     is_delivered = False  # its call comes from outside, and is repeated after an exception
 
     def __init__(
@@ -321,7 +322,9 @@ class GuardedBlock:
                 if verdict == "RUN" and isinstance(error, Exception) and not self._may_have_escaped:
                     await self._check_early_end(error)
                 if isinstance(error, ExceptionGroup) and all(isinstance(one, Refused) for one in error.exceptions):
+                    self._is_refused = classify_exception(error.exceptions[0]) == "FAILURE"
                     raise error.exceptions[0] from error  # of a TaskGroup; a framework would respond with 500
+                self._is_refused = classify_exception(error) == "FAILURE"
                 raise
             if scope.failure:
                 raise Error("CONFLICT", scope.failure)
@@ -439,8 +442,6 @@ class GuardedBlock:
                 warn_once(ENDED_EARLY)
             return
         with contextlib.suppress(Exception):  # PostgreSQL's transaction has failed, but not ended
-            if classify_exception(error) == "FAILURE":  # no repetition would find the unfinished rows
-                self._may_have_escaped = database.has_committed or await self._rows.is_committed()
             database.has_kept_writes |= not await self._rows.is_unchanged()
 
     async def _finish(self, verdict: str) -> None:
@@ -453,7 +454,6 @@ class GuardedBlock:
         if not await finish_rows(self._local, self._rows):
             self._may_have_escaped = not has_transaction
             raise Error("CONFLICT", ENDED)
-        database.has_committed |= not has_transaction
 
     async def _note_commit(self, on_commit: Callable[[], Awaitable[object]] | None) -> None:
         self.is_committed = True
@@ -476,6 +476,20 @@ class GuardedBlock:
         if self._may_have_escaped or (outside_write and (self._scope.has_routed_write or self._scope.is_strict)):
             with shield():
                 await enter_alone(self._local.handle, self._table, self._call)
+        elif self._is_refused and self._local.parent and self._call.op == "action":
+            await self._check_rollback()
+
+    async def _check_rollback(self) -> None:
+        """A refused action is not repeated and may have no compensation, so nothing else would find an early commit."""
+        state = None
+        if not self._local.has_framework or self._local.database.may_have_committed:  # spares a framework's listeners
+            with shield(), contextlib.suppress(Exception):  # as when the rollback has reset a tenant's schema
+                local = await open_local(self._local.handle)
+                local.runs_hooks = False
+                async with run_transaction(local):
+                    state = await self._rows.find_unfinished(local.database)
+        if state is not None:
+            raise self._rows.describe_unfinished(state)
 
     async def _await_response(self, handler: Handler) -> None:
         if handler.result in ("FAILURE", "ERROR"):  # the block was that of a dependency
@@ -503,7 +517,7 @@ class GuardedBlock:
             ongoing.add(self._call.op)
         with contextlib.suppress(UnsuccessfulResponse):
             async with stack:
-                self._may_have_escaped |= result == "FAILURE" and self._local.database.has_committed
+                self._is_refused = result == "FAILURE"
                 if result in ("FAILURE", "ERROR") or (result == "ONGOING" and not self._has_written):
                     raise UnsuccessfulResponse
                 if result == "ONGOING" and self._may_be_partial:

@@ -98,7 +98,8 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
         ):  # a function's settings also affect later queries
             local.writing_transactions = local.transactions
         local.note_row_count(str(sql), is_write)
-        local.note_commit(str(sql))
+        verb = read_start(str(sql), 32)
+        local.database.may_have_committed |= bool(COMMITTING.match(verb)) or verb.startswith(("call", "end"))
     if commands:
         if (markers := find_markers(driver)) is None:
             follow_savepoints(connection, label(), commands)
@@ -164,12 +165,6 @@ class Local:
             is_update = found[0].startswith("update")
             if has_written or not is_update:
                 written[found[1]] = written.get(found[1]) or is_update
-
-    def note_commit(self, sql: str) -> None:
-        """If this statement of the application commits.  PostgreSQL can be asked instead."""
-        if not self.database.HAS_SETTINGS:
-            verb = read_start(sql, 32)
-            self.database.has_committed |= bool(COMMITTING.match(verb)) if self.database.KINDS else verb == "commit"
 
     def report_missed_rows(self) -> None:
         for table in self.missed.list_tables():
@@ -296,7 +291,6 @@ class Local:
             self.note_row_count(sql, False)
 
         def count(sql: str) -> None:
-            self.note_commit(sql)
             self._reads_only = self._reads_only and read_start(sql, 6) == "select" and not calls_routine(sql)
             if (found := WRITE.match(read_start(sql))) and not found[1].startswith("assent_"):
                 self.driver_writes += 1

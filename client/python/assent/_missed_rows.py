@@ -15,8 +15,8 @@ from ._unseen_writes import INCREMENT, WRITE
 CONNECTIONS_MAX = 1000
 MYSQL_ABORTED = 1213, 1020  # a deadlock, and a conflict under MariaDB's innodb_snapshot_isolation
 COMMITTING = re.compile(  # on MySQL
-    r"(?:alter|(?:analyze|check|lock|repair)\s+tables?|begin(?!\s+not)|commit|(?:create|drop)(?!\s+temporary)|flush|grant"
-    r"|optimize|rename|revoke|start\s+transaction|truncate)\b"
+    r"(?:alter|(?:analyze|check|lock|repair)\s+tables?|begin(?!\s+not)|commit|flush|grant|optimize"
+    r"|(?:create|drop)(?!\s+(?:or\s+replace\s+)?temporary|\s+prepare)|rename|revoke|start\s+transaction|truncate)\b"
 )
 ABORTED = (
     "a transaction with a message has caught a deadlock or conflict that has rolled back its earlier writes and "

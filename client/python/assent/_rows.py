@@ -104,11 +104,7 @@ class Rows:
             return "RUN"
         row = await self._lock_branch()
         if row is not None and -row.state in (TRIED, CONFIRMED, CANCELLED):
-            raise Error(
-                "CORRUPT",
-                f"the local transaction of {self._call.xid}, branch {self._call.branch}, ended before its work had "
-                f"finished, and a part may be committed: repair the data, then the state {row.state} in {self._table}",
-            )
+            raise self.describe_unfinished(row.state)
         if row is not None and row.state == RETRIABLE:
             return await self._enter_refused(row)
         if row is not None:
@@ -154,13 +150,18 @@ class Rows:
         found = await self._select(self._call.xid if self._is_shared else self._key)
         return found is not None and found[0] == self._state
 
-    async def is_committed(self) -> bool:
-        """Whether the rows of `enter()` are known to belong to a transaction that has ended."""
-        if not self._database.HAS_SETTINGS:
-            return not await self._database.has_transaction() and await self.is_unchanged()
-        sql = f"select 1 from {self._table} where xid = ? and branch = ? and state < 0 and pg_catalog.age(xmin) > 0"
-        key = self._call.xid if self._is_shared else self._key
-        return await self._database.execute(sql, key, self._call.branch) is not None
+    async def find_unfinished(self, database: Database) -> int | None:
+        """In a later transaction: the negative state of `enter()`, if it has been committed."""
+        sql = f"select state from {self._table} where xid = ? and branch = ? and state < 0"
+        row = await database.execute(sql, self._call.xid if self._is_shared else self._key, self._call.branch)
+        return None if row is None else int(row[0])
+
+    def describe_unfinished(self, state: int) -> Error:
+        return Error(
+            "CORRUPT",
+            f"the local transaction of {self._call.xid}, branch {self._call.branch}, ended before its work had "
+            f"finished, and a part may be committed: repair the data, then the state {state} in {self._table}",
+        )
 
     async def _replace_state(self, key: str, old: int, new: int) -> bool:
         """In one round trip.  False: the row does not have the state `old`."""

@@ -801,7 +801,8 @@ class StepsTest {
     void aJoinedWriteToATableWithoutTransactionsFlagsTheRollback() throws Exception {
         Service.connect(MARIADB).execute("create or replace table seat (n int) engine = MEMORY");
         try (Service s = new Service(MARIADB, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-b")) {
-            for (String sql : List.of("do (select count(*) from seat)", "insert into seat values (1)")) {
+            for (String sql : List.of("do (select count(*) from seat)", "create or replace temporary table scratch (n int)",
+                    "insert into seat values (1)")) {
                 String xid = s.run(false, () -> s.call(s, () -> s.jdbc().execute(sql)));
                 assertEquals(sql.startsWith("insert") ? "HEURISTIC" : "", CLIENT.status(xid).outcome());
             }

@@ -256,7 +256,7 @@ public final class Guard {
                 } catch (Refusal e) { // without a repetition or compensation, nothing else would notice an early commit
                     if (!fenced && call.op().equals("action") && !connection.isClosed()
                             && LocalTransaction.rollBack(connection, e)) {
-                        rows.checkFinished();
+                        rows.checkFinished(e);
                     }
                     throw e;
                 }

@@ -144,9 +144,15 @@ final class GuardRows {
     }
 
     /** After a failed call has rolled back. Throws if it has committed a part of its work. */
-    void checkFinished() throws SQLException {
-        Row found = execute("select state, token, 2 from assent_branch where xid in (?, ?) and branch = ? and state < 0",
-                call.xid(), scopedKey == null ? call.xid() : scopedKey, call.branch());
+    void checkFinished(Throwable refusal) throws SQLException {
+        Row found;
+        try {
+            found = execute("select state, token, 2 from assent_branch where xid = ? and branch = ? and state < 0",
+                    shared || scopedKey == null ? call.xid() : scopedKey, call.branch());
+        } catch (SQLException e) { // as when the rollback has reset a tenant's schema
+            refusal.addSuppressed(e);
+            return;
+        }
         if (found.found) {
             throw describeUnfinished(found.state);
         }

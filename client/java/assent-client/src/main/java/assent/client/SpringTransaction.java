@@ -11,7 +11,6 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
@@ -155,24 +154,24 @@ final class SpringTransaction {
     }
 
     private static void commit(PlatformTransactionManager manager, TransactionStatus status) throws SQLException {
-        AtomicInteger ending = new AtomicInteger(TransactionSynchronization.STATUS_UNKNOWN);
+        AtomicBoolean committed = new AtomicBoolean();
         if (TransactionSynchronizationManager.isSynchronizationActive()) {
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
                 public void afterCompletion(int outcome) {
-                    ending.set(outcome);
+                    committed.set(outcome == STATUS_COMMITTED);
                 }
             });
         }
         try {
             manager.commit(status);
         } catch (RuntimeException e) { // also a refusal by an after-commit callback, which comes too late
-            if (e instanceof Guard.Refusal && ending.get() == TransactionSynchronization.STATUS_ROLLED_BACK) {
-                throw e;
-            } else if (ending.get() == TransactionSynchronization.STATUS_COMMITTED) {
+            if (committed.get()) {
                 LOG.log(Level.ERROR, "An afterCommit callback has failed, but its effect and the guard rows have committed. A "
                         + "repetition of the call skips the effect, so the work of this and later callbacks is lost. Do it by "
                         + "hand, and send such work through the outbox", e);
+            } else if (e instanceof Guard.Refusal) {
+                throw new SQLException("a Guard.Refusal during the commit is repeated like an error. Throw it in the effect", e);
             }
             throw convert(e);
         }

@@ -437,7 +437,8 @@ final class Pool {
             }
             boolean onlyRead = writeWatch != null && branch.id.isLocal() && needsReadOnlyVote() && writeWatch.hasOnlyRead();
             checkSavepoints();
-            if (!onlyRead && transaction.completion.isNested() && session.isMysql() && session.hasIrreversibleChanges()) {
+            if (!onlyRead && transaction.completion.isNested() && session.isMysql() && !tables.hasTemporaryTable()
+                    && session.hasIrreversibleChanges()) {
                 String reason = "a table at " + resource.name() + " has no transactions, so no rollback undoes its changes";
                 jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, reason + ". Use InnoDB");
                 transaction.completion.children().recordOutsideWrite(reason);

@@ -34,6 +34,7 @@ final class TableWatch {
             + "or relkind = 'r' and pg_stat_get_xact_tuples_inserted(c.oid) + pg_stat_get_xact_tuples_updated(c.oid) "
             + "+ pg_stat_get_xact_tuples_deleted(c.oid) > 0)";
     /** These two forms only spare a warning: such a statement waits for the lock of a row that it would otherwise miss. */
+    private static final Pattern TEMPORARY = Pattern.compile(Jdbc.LEADING + "(?:create|drop)\\s+(?:or\\s+replace\\s+)?temporary");
     private static final Pattern PLAIN_INSERT = Pattern.compile(Jdbc.LEADING + "insert\\b(?!.*\\b(?:select|ignore)\\b)");
     private static final Pattern SIMPLE_CHANGE = Pattern.compile(Jdbc.LEADING + "(?:update|delete\\s+from)\\s+"
             + "[`\"]?(\\w+)[`\"]?\\s(?!.*\\b(?:select|from|using|join|or)\\b).*?\\bwhere(\\s.*)");
@@ -83,6 +84,7 @@ final class TableWatch {
     private boolean hasQueried;
     private boolean hasChangedRows;
     private long writes;
+    private boolean hasTemporaryTable;
     private boolean hasCountedRows;
     private boolean hasMissedRows;
     private boolean hasCalledAt;
@@ -109,6 +111,11 @@ final class TableWatch {
         return sql != null && PLAIN_INSERT.matcher(sql).lookingAt();
     }
 
+    /** Whether it has created or dropped one, which the server reports like a change that no rollback undoes. */
+    boolean hasTemporaryTable() {
+        return hasTemporaryTable;
+    }
+
     long countWrites() {
         return writes;
     }
@@ -131,6 +138,7 @@ final class TableWatch {
         hasQueried |= isQuery;
         hasChangedRows |= changes;
         writes += changes ? 1 : 0;
+        hasTemporaryTable |= session.isMysql() && sql != null && TEMPORARY.matcher(sql).lookingAt();
         hasCountedRows |= changes && !isQuery;
         hasMissedRows |= !changes && transaction.completion.isNested() && Jdbc.startsWithWrite(sql);
         hasCalledAt = hasCalledAt || session.isMysql() && sql != null && BEGINS_AT.matcher(sql).find();

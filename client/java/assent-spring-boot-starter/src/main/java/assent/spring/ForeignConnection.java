@@ -94,7 +94,7 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
             case "close" -> watch.close();
             default -> {
                 if (each.getName().endsWith("Batch") && !outside && TransactionSynchronizationManager.isSynchronizationActive()) {
-                    LocalScope.find().savepoints.noteBatch(each.getName());
+                    LocalScope.find().savepoints.noteBatch(watch, each.getName());
                 }
                 yield each.getName().startsWith("execute") ? execute(watch, (Statement) result, each, values, prepared)
                         : Jdbc.forward(result, each, values);

@@ -3,6 +3,8 @@ package assent.spring;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.Jdbc;
+import java.util.HashSet;
+import java.util.Set;
 
 /** Finds the savepoints of a local transaction that separate guard rows from their work. */
 final class GuardSavepoints {
@@ -12,9 +14,9 @@ final class GuardSavepoints {
     /** Whether an earlier one has rolled back since that statement, and whether a write has followed such a rollback. */
     private boolean hasUndoneGuard;
     private boolean hasUnguardedWrite;
-    /** Whether a batch has got an entry since the latest savepoint, and whether such an entry has survived its rollback. */
-    private boolean hasNewEntry;
-    private boolean hasStaleEntry;
+    /** The batches that have got an entry since the latest savepoint, and those in which one has survived its rollback. */
+    private final Set<Object> newBatches = new HashSet<>();
+    private final Set<Object> staleBatches = new HashSet<>();
     private boolean hasRunStaleEntry;
 
     void noteGuardStatement() {
@@ -28,8 +30,8 @@ final class GuardSavepoints {
     }
 
     void noteSavepoint(boolean isRollback) {
-        hasStaleEntry |= isRollback && hasNewEntry;
-        hasNewEntry = false;
+        staleBatches.addAll(isRollback ? newBatches : Set.of());
+        newBatches.clear();
         if (isRollback) {
             hasUndoneWork |= hasInnerSavepoint;
             hasUndoneGuard = !hasInnerSavepoint;
@@ -38,11 +40,14 @@ final class GuardSavepoints {
         }
     }
 
-    /** {@code method} is a statement's, and ends with "Batch". */
-    void noteBatch(String method) {
-        hasRunStaleEntry |= hasStaleEntry && method.startsWith("execute");
-        hasNewEntry = method.equals("addBatch");
-        hasStaleEntry &= hasNewEntry;
+    /** {@code method} ends with "Batch". A pool may reuse a closed statement, so {@code batch} stands for one use. */
+    void noteBatch(Object batch, String method) {
+        if (method.equals("addBatch")) {
+            newBatches.add(batch);
+        } else {
+            newBatches.remove(batch);
+            hasRunStaleEntry |= staleBatches.remove(batch) && method.startsWith("execute");
+        }
     }
 
     /** Call it before the commit of guard rows. The work within a savepoint may be optional. */

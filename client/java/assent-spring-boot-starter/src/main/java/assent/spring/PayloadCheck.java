@@ -62,18 +62,23 @@ final class PayloadCheck {
             return json;
         }
         List<Object> parts = new ArrayList<>(List.of(payload));
-        for (int i = 0; i < Math.min(parts.size(), OBJECTS_MAX); i++) {
-            checkPart(parts.get(i), json, names, parts);
+        try {
+            for (int i = 0; i < Math.min(parts.size(), OBJECTS_MAX); i++) {
+                checkPart(parts.get(i), json, names, parts);
+            }
+        } catch (RuntimeException | LinkageError e) {
+            LOG.log(Level.DEBUG, "Cannot examine a payload", e);
         }
         return json;
     }
 
-    /** Adds to {@code parts} only what has been written, because to read anything else might load it. */
+    /** Adds its members to {@code parts}. A library's collection stays unread, because that might load it. */
     private void checkPart(Object part, String json, Set<String> names, List<Object> parts) {
         if (part instanceof Future && names.contains("done")) {
             warn(part, "has the state of this Future instead of its result. Wait for the result before send()");
         }
-        Collection<?> elements = part instanceof Map<?, ?> map ? map.values()
+        boolean isPlain = part.getClass().getClassLoader() == null || extendsCollection(part.getClass());
+        Collection<?> elements = !isPlain ? List.of() : part instanceof Map<?, ?> map ? map.values()
                 : part instanceof Collection<?> all ? all : List.of();
         elements.stream().limit(Math.max(0, OBJECTS_MAX - parts.size())).filter(Objects::nonNull).forEach(parts::add);
         List<Member> members = MEMBERS.get(part.getClass());

@@ -246,8 +246,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         }
 
         @Override
-        public boolean hasRefused() {
-            return guardStatus != 200;
+        public int getStatus() {
+            return guardStatus;
         }
 
         @Override

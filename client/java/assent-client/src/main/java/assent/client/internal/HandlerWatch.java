@@ -39,9 +39,9 @@ public interface HandlerWatch {
     default void noteStatus(int status) {
     }
 
-    /** Whether the guard's status is no success. The watch then also judges the handler to which the call is forwarded. */
-    default boolean hasRefused() {
-        return false;
+    /** What {@link #noteStatus} has got. */
+    default int getStatus() {
+        return 200;
     }
 
     /** An exception has left the handler, or has prevented its call. */

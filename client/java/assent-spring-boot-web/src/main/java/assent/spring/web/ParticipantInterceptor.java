@@ -27,9 +27,9 @@ final class ParticipantInterceptor implements WebMvcConfigurer, AsyncHandlerInte
     @Override
     public boolean preHandle(HttpServletRequest request, HttpServletResponse response, Object handler) {
         request.setAttribute(InterceptedCalls.DEPTH, InterceptedCalls.HANDLER);
-        if (request.getDispatcherType() != DispatcherType.FORWARD || !HandlerWatch.CURRENT.get().hasRefused()) {
-            filter.watchCall(request, String.valueOf(request.getAttribute(HandlerMapping.BEST_MATCHING_PATTERN_ATTRIBUTE)));
-        }
+        int status = request.getDispatcherType() == DispatcherType.FORWARD ? HandlerWatch.CURRENT.get().getStatus() : 200;
+        filter.watchCall(request, String.valueOf(request.getAttribute(HandlerMapping.BEST_MATCHING_PATTERN_ATTRIBUTE)));
+        HandlerWatch.CURRENT.get().noteStatus(status);
         return true;
     }
 
