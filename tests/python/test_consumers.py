@@ -510,6 +510,26 @@ def test_each_way_to_write_through_another_connection_is_reported(run_consumer, 
     assert run_consumer(test) > 0
 
 
+@pytest.mark.parametrize("stack", [stack for stack in DRIVERS if stacks.is_async(stack.driver)], ids=str)
+def test_the_write_of_a_task_after_a_successful_block_is_reported(run_consumer, caplog):
+    async def test(layer, guard, account):
+        async def credit(has_ended):
+            await has_ended.wait()
+            await layer.add(account, 10)
+            await layer.end("commit")
+
+        for context, report in (assent.outside, ""), (contextlib.nullcontext, "logged"):
+            with expect_report(report, "after that has ended", caplog):
+                async with consume(guard, layer, secrets.token_hex(8)):
+                    await layer.add(account, 1)
+                    with context():
+                        task = asyncio.create_task(credit(has_ended := asyncio.Event()))
+                has_ended.set()
+                await task
+
+    assert run_consumer(test) == 22
+
+
 @pytest.mark.parametrize("stack", [stack for stack in DRIVERS if stack.driver in ("psycopg_async", "asyncpg")], ids=str)
 def test_a_second_task_cannot_take_the_connection_of_a_block(run_consumer):
     async def test(layer, guard, account):

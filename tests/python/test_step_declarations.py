@@ -139,6 +139,11 @@ def test_an_attribute_of_a_dataclass_that_is_not_a_field_causes_a_warning(caplog
     assert _values.store(cart, [Cart]) == {"price": 20} and "Cart.discount is not a field" in caplog.text
 
 
+def test_an_enum_with_numbers_can_be_a_key():
+    zone = enum.IntEnum("Zone", "VALLEY SUMMIT")
+    assert list(map(repr, _values.load(_values.store({zone.SUMMIT: 3}, [dict[zone, int]]), dict[zone, int]))) == [repr(zone(2))]
+
+
 def test_a_dictionary_with_lookups_of_its_own_causes_a_warning(caplog):
     assert _values.store(collections.OrderedDict(a=1), [dict]) == {"a": 1} and "lookups" not in caplog.text
     for given in collections.Counter(a=1), MultiValueDict({"a": [2, 1]}):

@@ -38,6 +38,10 @@ AFTER_FAILURE = (
     "a thread writes on the connection of its block after that has failed, so the rollback does not undo that write: "
     "wait for the thread within the block, also after a timeout"
 )
+AFTER_END = (
+    "a task writes on the connection of its block after that has ended, so the commit lacks that write: await the "
+    "task within the block, also after a timeout, or start it in assent.outside()"
+)
 SHARED_CONNECTION = (
     "a thread or task that is outside a block writes on that block's connection, so the block's rollback would undo "
     "its write: give each request a connection of its own, as from a pool"
@@ -72,16 +76,19 @@ def check_statement(owner: Any, method: str, sql: object, result: object) -> Non
     is_member = id(connection) in enlisted
     origin = None if is_member or scope is None else scope.get_origin()
     is_late = origin is not None and any(connection is one for one in origin.abandoned)
+    is_left = not is_member and isinstance(scope, Block) and any(connection is one for one in scope.connections)
     if is_member:
         is_doubtful = scope is None or (type(scope) is Scope and scope.block is None)
     else:
-        is_doubtful = is_late or (scope.is_open if isinstance(scope, Block) else bool(consumers))
+        is_doubtful = is_late or is_left or (scope.is_open if isinstance(scope, Block) else bool(consumers))
     if not is_doubtful or not is_direct_call():  # first, because reading a cursor's result is slow
         return
     if not is_write(owner, method, sql, result) or is_incidental():
         return
     if is_late:
         warn_once(AFTER_FAILURE)
+    elif is_left:
+        warn_once(AFTER_END)
     elif is_member or isinstance(scope, Block):
         warn_once(SHARED_CONNECTION if is_member else OTHER_CONNECTION)
     else:

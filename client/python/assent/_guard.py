@@ -280,6 +280,7 @@ class GuardedBlock:
             if verdict == "EMPTY" and self.keeps_empty_work:
                 verdict = "RUN"
             scope = Block(get_transaction(), is_strict=is_strict, is_joined=is_joined)
+            scope.connections.append(local.database.connection)
             self._is_strict = bool(is_strict)
             if handler is not None:
                 handler.adopt_scope(scope)

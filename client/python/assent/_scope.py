@@ -216,6 +216,7 @@ class Block(Scope):
         self.outside_write = ""  # what a rollback does not undo
         self.is_write_tolerated = False  # it is that of a thread or of another service
         self.abandoned: list[object] = []
+        self.connections: list[object] = []  # of the drivers, which it has joined
         self.has_failed = False
         self.called_service = ""  # to which it has sent a changing request without a transaction
         self.has_routed_write = False

@@ -674,6 +674,7 @@ class AsyncTransaction(BaseTransaction):
             await local.release()
             raise
         self._members.append(Member(registered["branch"], resource, local))
+        self._scope.connections.append(local.database.connection)
         branch_owners[self.xid] = self
         locks = self._commit_order.add_branch(resource, not local.database.HAS_SETTINGS, local.has_snapshot())
         await check_kind(self._transport, resource, local.database)

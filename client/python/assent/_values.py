@@ -174,10 +174,17 @@ def _load(data: Any, kind: Any) -> Any:
             return datetime.timedelta(**data)
         if origin in MAPPINGS:
             keys, values = members or (Any, Any)
-            return {load(int(key) if keys is int else key, keys): load(one, values) for key, one in data.items()}
+            return {load_key(key, keys): load(one, values) for key, one in data.items()}
         if dataclasses.is_dataclass(origin) or typing.is_typeddict(origin):
             return typing.cast(Any, origin)(**load_fields(data, origin))
     raise Mismatch(f"its JSON has the type {type(data).__name__}, but the declared type is {describe_type(kind)}")
+
+
+def load_key(key: str, kind: Any) -> Any:
+    """JSON has only strings as keys."""
+    if isinstance(kind, enum.EnumType):
+        return load(next((one.value for one in list[Any](kind) if str(one.value) == key), key), kind)
+    return load(int(key) if kind is int else key, kind)
 
 
 def load_fields(data: dict[str, Any], kind: Any) -> dict[str, Any]:
