@@ -33,8 +33,8 @@ final class TableWatch {
             + "and not starts_with(relname, 'assent_') and (relkind = 'f' or not current_setting('track_counts')::bool "
             + "or relkind = 'r' and pg_stat_get_xact_tuples_inserted(c.oid) + pg_stat_get_xact_tuples_updated(c.oid) "
             + "+ pg_stat_get_xact_tuples_deleted(c.oid) > 0)";
-    /** These two forms only spare a warning: such a statement waits for the lock of a row that it would otherwise miss. */
     private static final Pattern TEMPORARY = Pattern.compile(Jdbc.LEADING + "(?:create|drop)\\s+(?:or\\s+replace\\s+)?temporary");
+    /** These two forms only spare a warning: such a statement waits for the lock of a row that it would otherwise miss. */
     private static final Pattern PLAIN_INSERT = Pattern.compile(Jdbc.LEADING + "insert\\b(?!.*\\b(?:select|ignore)\\b)");
     private static final Pattern SIMPLE_CHANGE = Pattern.compile(Jdbc.LEADING + "(?:update|delete\\s+from)\\s+"
             + "[`\"]?(\\w+)[`\"]?\\s(?!.*\\b(?:select|from|using|join|or)\\b).*?\\bwhere(\\s.*)");

@@ -141,7 +141,7 @@ final class LocalScope implements TransactionSynchronization {
         try {
             return connection.isWrapperFor(type)
                     && String.valueOf(ReflectionUtils.invokeMethod(TRANSACTION_STATE, connection.unwrap(type))).equals("FAILED");
-        } catch (SQLException e) { // it has been closed
+        } catch (SQLException | RuntimeException e) { // it has been closed
             return false;
         }
     }
