@@ -349,7 +349,7 @@ def test_an_update_that_drops_a_change_is_reported(run_consumer, caplog):
 
 
 @pytest.mark.parametrize("stack", [stack for stack in STACKS.args[1] if stack.layer is not stacks.Driver
-                                   or stack.driver not in ("asyncpg", "sqlite3")], ids=str)  # these report no such miss
+                                   or not stack.driver.startswith(("asyncpg", "sqlite3"))], ids=str)  # which hide the count
 def test_a_comment_does_not_hide_an_update_of_no_row(run_consumer, caplog):
     async def test(layer, guard, account):
         with expect_report("logged", "subtracted from no row", caplog):
