@@ -109,7 +109,8 @@ def a_tenant_changes_nothing_that_another_observes(world, protocol):
         expect(client.join("same", "x"))
         assert client.join("shop\x1fsame", "x") != ""  # as that transaction is stored
         populate(world.main, *actor, "more-" + protocol.__name__)
-        assert observe(world.main, *observer) == before
+        after = observe(world.main, *observer)
+        assert after == before, [(path, before[path], after[path]) for path in before if before[path] != after[path]]
         assert observe(world.main, *actor) != own
 
 
