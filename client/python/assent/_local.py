@@ -98,8 +98,9 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
         ):  # a function's settings also affect later queries
             local.writing_transactions = local.transactions
         local.note_row_count(str(sql), is_write)
-        verb = read_start(str(sql), 32)
-        local.database.may_have_committed |= bool(COMMITTING.match(verb)) or verb.startswith(("call", "end"))
+        if local.parent:  # only a refused action asks
+            verb = read_start(str(sql), 32)
+            local.database.may_have_committed |= bool(COMMITTING.match(verb)) or verb.startswith(("call", "end"))
     if commands:
         if (markers := find_markers(driver)) is None:
             follow_savepoints(connection, label(), commands)
