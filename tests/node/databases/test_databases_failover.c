@@ -213,7 +213,9 @@ static void a_silent_address_does_not_block_the_next(void **state)
     struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(port)};
     struct got got = {.done = false};
     char name[64];
-    const int silent = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    const int silent = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1;
+    /* The previous owner of the port may have left connections to this address in TIME_WAIT. */
+    assert_int_equal(setsockopt(silent, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on), 0);
     assert_int_equal(inet_pton(AF_INET, SILENT, &at.sin_addr), 1);
     assert_int_equal(bind(silent, (struct sockaddr *)&at, sizeof at), 0);
     assert_int_equal(listen(silent, 8), 0);
