@@ -47,14 +47,16 @@ def store_identity(node, role, ns=""):
 
 
 def observe(node, token, ns):
-    """All that a tenant can read of its namespace."""
+    """All that a tenant can read of its namespace.
+
+    Of a deadline, only its presence is kept: a future one moves when wall time drifts from elapsed time."""
     client, seen = Http(node, token, ns), {}
     for path in ("transaction/same", "transaction/same/tree", "transaction/same/freezes", "transactions",
                  "transactions?businessKey=same", "transactions/counts", "namespace", "freezes", "freezes/same",
                  "freezes?prefix=shop%1f", "freezes?after=sho", "topics", "business", "audit"):
         status, text = client.ask("GET", "/api/v1/" + path)
         assert status == 200, f"{path}: {text}"
-        seen[path] = json.loads(text)["data"]
+        seen[path] = json.loads(re.sub(r'"deadlineUs": ?[1-9]\d*', '"deadlineUs": true', text))["data"]
     return seen
 
 
