@@ -25,6 +25,7 @@ struct guard_mariadb {
 
 #define MYSQL_QUERY_TIMEOUT   3024 /* max_execution_time */
 #define MYSQL_SESSION_TIMEOUT 4031 /* wait_timeout has closed the connection */
+#define KEYED_TABLES          251
 
 static const struct {
     unsigned number;
@@ -129,6 +130,53 @@ static const char *wait_limit(const struct guard_mariadb *m, char to[64])
     return to;
 }
 
+static uint64_t hash_text(uint64_t hash, const char *text)
+{
+    for (; text != NULL && *text != '\0'; text++)
+        hash = (hash ^ (uint8_t)*text) * UINT64_C(0x100000001b3);
+    return hash * UINT64_C(0x100000001b3);
+}
+
+static int find_row(MYSQL *conn, const char *sql, bool *found, struct assent_guard_result *result)
+{
+    MYSQL_RES *rows = NULL;
+    const int rc = run(conn, sql, &rows, result);
+    *found = rc == ASSENT_OK && mysql_num_rows(rows) > 0;
+    mysql_free_result(rows);
+    return rc;
+}
+
+/* Without a unique key every insert succeeds, so that each repetition would count as the first call.  The
+ * tables that have passed are remembered by a hash; one that is displaced is only checked again. */
+static int check_key(MYSQL *conn, const char *table, const char *column, struct assent_guard_result *result)
+{
+    static _Atomic uint64_t passed[KEYED_TABLES];
+    const char *dot = strchr(table, '.');
+    const uint64_t hash = hash_text(
+        hash_text(hash_text(hash_text(conn->port, conn->host), conn->unix_socket), conn->db), table);
+    char sql[ASSENT_GUARD_TABLE_MAX + 128];
+    bool found;
+    if (passed[hash % KEYED_TABLES] == hash)
+        return ASSENT_OK;
+    snprintf(sql, sizeof sql, "show index from %s where Non_unique = 0 and Column_name = '%s'", table,
+             column);
+    int rc = find_row(conn, sql, &found, result);
+    if (rc == ASSENT_OK && !found) { /* a view shows no index */
+        snprintf(sql, sizeof sql, "select 1 from information_schema.views where table_name = '%s'",
+                 dot != NULL ? dot + 1 : table);
+        rc = find_row(conn, sql, &found, result);
+    }
+    if (rc != ASSENT_OK)
+        return rc;
+    if (!found) {
+        snprintf(result->detail, sizeof result->detail,
+                 "the table %s lacks its unique key, as after a copy: add it", table);
+        return ASSENT_CORRUPT;
+    }
+    passed[hash % KEYED_TABLES] = hash;
+    return ASSENT_OK;
+}
+
 static int mariadb_insert(void *db, const struct assent_guard_barrier *row, bool *inserted,
                           struct assent_guard_result *result)
 {
@@ -146,7 +194,7 @@ static int mariadb_insert(void *db, const struct assent_guard_barrier *row, bool
     if (rc == ASSENT_EXISTS)
         return ASSENT_OK;
     *result = trial;
-    return rc;
+    return rc == ASSENT_OK ? check_key(m->conn, row->table, "gid", result) : rc;
 }
 
 /* A locking read sees the newest committed row whatever the snapshot. */
@@ -220,7 +268,7 @@ static int mariadb_put(void *db, const struct assent_guard_call *call, enum asse
     }
     int rc = row_run(m->conn, sql, row, &calls, result);
     row->found = calls != 1;
-    return rc;
+    return rc == ASSENT_OK ? check_key(m->conn, branch_table(call), "xid", result) : rc;
 }
 
 static int mariadb_lock(void *db, const struct assent_guard_call *call, struct assent_guard_row *row,

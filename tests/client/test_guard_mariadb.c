@@ -102,6 +102,32 @@ static void a_session_made_anew_is_not_trusted(void **state)
     mysql_close(killer);
 }
 
+static void a_copy_without_its_key_is_refused(void **state)
+{
+    (void)state;
+    struct assent_guard_call call;
+    struct assent_guard_result result;
+    MYSQL *conn = connect_mariadb();
+    exec_mariadb(conn,
+                 "create table copied_branch as select * from " ASSENT_GUARD_BRANCH_TABLE " where false");
+    exec_mariadb(conn,
+                 "create table copied_barrier as select * from " ASSENT_GUARD_BARRIER_TABLE " where false");
+    for (int has_keys = 0; has_keys <= 1; has_keys++) {
+        const int expected = has_keys ? ASSENT_OK : ASSENT_CORRUPT;
+        assert_int_equal(assent_guard_call_init(&call, "tcc", "copied", "01", "try"), ASSENT_OK);
+        exec_mariadb(conn, "begin");
+        call.table = "copied_branch";
+        assert_int_equal(assent_guard_mariadb_branch(conn, &call, &result), expected);
+        assert_true(has_keys || strstr(result.detail, "copied_branch lacks its unique key") != NULL);
+        call.table = "guard.copied_barrier";
+        assert_int_equal(assent_guard_mariadb_enter(conn, &call, &result), expected);
+        exec_mariadb(conn, "rollback");
+        exec_mariadb(conn, "alter table copied_branch add unique key (xid, branch)");
+        exec_mariadb(conn, "alter table copied_barrier add unique key (gid, branch_id, op, barrier_id)");
+    }
+    mysql_close(conn);
+}
+
 static void the_answer_is_right_within_an_old_snapshot(void **state)
 {
     (void)state;
@@ -191,6 +217,7 @@ int main(int argc, char **argv)
     };
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_killed_session_is_unreachable),
                                        cmocka_unit_test(a_session_made_anew_is_not_trusted),
+                                       cmocka_unit_test(a_copy_without_its_key_is_refused),
                                        cmocka_unit_test(a_table_rebuilt_meanwhile_is_busy),
                                        cmocka_unit_test(the_session_keeps_its_lock_wait_timeout),
                                        cmocka_unit_test(the_answer_is_right_within_an_old_snapshot)};
