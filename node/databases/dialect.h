@@ -19,6 +19,11 @@ struct dialect {
 };
 extern const struct dialect dialects[DIALECT_NR];
 
+/* For a FROM clause; more conditions may follow. */
+#define MARIADB_TABLES_WITHOUT_TRANSACTIONS                                                                  \
+    "information_schema.tables where table_schema = database() and "                                         \
+    "engine in ('MyISAM', 'Aria', 'MEMORY', 'CSV', 'ARCHIVE', 'MRG_MyISAM')"
+
 /* Statements about one branch; several with ';' between them go out as one. */
 enum dialect_text {
     /* Begin the branch with its guard row, as TRY does, if it is the first time: else an error.  Lines are

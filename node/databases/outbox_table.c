@@ -17,6 +17,7 @@
 #define ROWS_MAX          10000u
 #define NAME_PART_MAX     20
 #define MYSQL_LOCK_NOWAIT 3572
+#define MYSQL_WRONG_VALUE 1231
 
 /* ---- templates ----
  *
@@ -73,8 +74,13 @@
                      "database() and table_name = '{table}' and index_name = '" name "')",                   \
                      "add key " name " " columns)
 #define REQUIRE_TRIGGERS "do $do$ begin " POSTGRESQL_CHECK_TRIGGERS "end $do$; "
-#define IS_EMPTY         "not exists (select 1 from {table})"
-#define MAY_DRAIN(row)   "select 1 from " OWNERS row " and " MAY_CLAIM
+/* A rollback leaves its rows in such a table.  MySQL has SIGNAL only in routines, so a wrong value raises the
+ * error; see on_finished(). */
+#define REQUIRE_TRANSACTIONS                                                                                 \
+    "set autocommit = if(exists (select 1 from " MARIADB_TABLES_WITHOUT_TRANSACTIONS                         \
+    " and table_name = '{table}'), 'refused', 'ON'); "
+#define IS_EMPTY       "not exists (select 1 from {table})"
+#define MAY_DRAIN(row) "select 1 from " OWNERS row " and " MAY_CLAIM
 /* A namespace could end the quoting of a DO block. */
 #define NAMED_ROW " where table_name = " QUALIFIED
 #define PEEK(bound)                                                                                          \
@@ -93,6 +99,12 @@
     "where state in ('ready', 'held', 'parked', 'waiting', 'submitted') "                                    \
     "and (concat(state) <> 'submitted' or coalesce(owner, '') <> {owner}) "                                  \
     "and ordering_key = {0} and " position " <= {#1} order by 2 desc limit 1"
+#define FIRST_ROW "where xid = {0} and concat(state) = 'ready'"
+#define FETCH(bytes_and_newline, index)                                                                      \
+    "select xid, url, ordering_key, payload, replace(" bytes_and_newline ", ''), "                           \
+    "headers, options, step_options, parent, parent_branch from {table} " index                              \
+    "where xid in ({*}) and concat(state) = 'ready' and " IS_OWNER " and exists "                            \
+    "(select 1 from {table} " FIRST_ROW ") order by position + 0"
 #define LOOKUP_ROW                                                                                           \
     "select state, error from " OWNERS " a left join {table} o on xid = {0} and url <> '" OUTBOX_VOID_URL    \
     "'" OWN_ROW " and a.owner = {owner}"
@@ -136,15 +148,10 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
         " union all (select '', null, null from " STAMPS " order by inserted limit 1)",
         PEEK("")},
     [OUTBOX_FETCH] = {
-        "{pg:set local synchronous_commit = on; |}update {table} "
-        "set owner = {pg:owner|left(replace(uuid(), '-', ''), 16)} "
-        "where xid = {0} and concat(state) = 'ready'; "
-        "select xid, url, ordering_key, payload, "
-        "replace({pg:encode(payload_bytes, 'base64'), chr(10)|to_base64(payload_bytes), char(10)}, ''), "
-        "headers, options, step_options, parent, parent_branch from {table} "
-        "{pg:|force index (primary) }"
-        "where xid in ({*}) and concat(state) = 'ready' and " IS_OWNER " and exists "
-        "(select 1 from {table} where xid = {0} and concat(state) = 'ready') order by position + 0"},
+        "set local synchronous_commit = on; update {table} set owner = owner " FIRST_ROW "; "
+        FETCH("encode(payload_bytes, 'base64'), chr(10)", ""),
+        "update {table} set owner = left(replace(uuid(), '-', ''), 16) " FIRST_ROW "; " REQUIRE_TRANSACTIONS
+        FETCH("to_base64(payload_bytes), char(10)", "force index (primary) ")},
     [OUTBOX_SWEEP] = {
         SWEEP("'submitted'", "{#0}", "owner") " union all "
         SWEEP("'waiting'", "{#1}", "parent") " union all "
@@ -315,6 +322,11 @@ static void on_finished(struct databases_request *r, const struct conn_answer *a
     if (a->class == CONN_AGAIN || a->number == MYSQL_LOCK_NOWAIT) {
         task_say(r, "%s", a->error);
         task_end(r, SM_OUTCOME_ONGOING);
+    } else if (a->number == MYSQL_WRONG_VALUE && strstr(a->error, "'refused'") != NULL) {
+        task_say(r,
+                 "the table's engine has no transactions: delete the rows of senders that have rolled back, "
+                 "and convert it to InnoDB");
+        task_end(r, SM_OUTCOME_ERROR);
     } else {
         task_fail(r, a);
     }

@@ -229,6 +229,7 @@ def hazards_of_postgresql_are_named(cluster, pg):
     name = begin(cluster, "warned", "warned")
     expect_warnings(cluster, "warned", pg, [
         ("alter system set full_page_writes = off; select pg_reload_conf()", "full_page_writes is off"),
+        ("create unlogged table notes (n int)", "1 tables, such as notes, are unlogged"),
         (f"begin; prepare transaction '{name}'", "the role auditor cannot finish the branches that assent has prepared"),
     ], {**pg.resource, "user": "auditor"})
     assert "fewer than 16" in read_warnings(cluster, "warned", pg.resource)

@@ -419,6 +419,20 @@ def check_restored_database(w: World) -> None:
     w.await_states()
 
 
+def check_engine(w: World) -> None:
+    """A table without transactions has the rows of senders that have rolled back."""
+    if w.is_postgresql:
+        return
+    is_mariadb = "MariaDB" in w.database.execute("select version()")
+    w.database.execute(f"alter table assent_outbox engine = {'Aria' if is_mariadb else 'MyISAM'}")
+    w.run("begin;", w.insert("/engine", 1), "rollback;", w.insert("/engine", 2))
+    w.await_error("convert it to InnoDB")
+    w.await_states(ready=2)
+    w.run("delete from assent_outbox where payload = '1'; alter table assent_outbox engine = InnoDB")
+    w.expect("/engine", 2)
+    w.await_states()
+
+
 def check_dropped_table(w: World) -> None:
     """A generated migration fails before it drops rows, and a table that is dropped all the same stays reported."""
     migration = ["drop table assent_outbox"] if w.is_postgresql else [
@@ -547,7 +561,8 @@ def check_other_clusters(w: World) -> None:
 
 CHECKS = [check_content, check_open_senders, check_stamps, check_long_import, check_search_path, check_parking, check_parents,
           check_prepared_parents, check_long_sweep, check_removal, check_moved_resource, check_restored_database,
-          check_dropped_table, check_retirement, check_namespaces, check_repeated_rows, check_restart, check_other_clusters]
+          check_engine, check_dropped_table, check_retirement, check_namespaces, check_repeated_rows, check_restart,
+          check_other_clusters]
 
 
 def main(build: str, kind: str, *names: str) -> int:
