@@ -569,7 +569,7 @@ def test_an_insert_that_follows_a_check_during_another_transactions_insert(calle
 
     service.server.run(f"insert into account values ('{caller.account}0', 0), ('{caller.account}1', 0)")
     service.then, locked = redeem, itertools.cycle([f"{caller.account}0", f"{caller.account}1"])
-    _unseen_writes.reported_tables.clear()
+    _unseen_writes.reported_inserts.clear()
     until(lambda: not service.server.list_prepared(), "no branch is prepared")
     with expect_report("", "rely on a unique key", caplog):
         order()

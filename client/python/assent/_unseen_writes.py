@@ -118,7 +118,9 @@ outside_tables: set[str] = set()  # those into which blocks have inserted in `ou
 overwritten_tables: set[tuple[str, str]] = set()
 # The same for those into which they have then inserted, with the latest such request.
 extended_tables: dict[tuple[str, str], weakref.ref[Block]] = {}
+# Those of each kind that have caused their warning, and so need no further query.
 reported_tables: set[tuple[str, str]] = set()
+reported_inserts: set[tuple[str, str]] = set()
 
 
 def check_policy(policy: object) -> Policy:
@@ -285,8 +287,8 @@ class TableUsage:
         if self._tables.policy == "allow" or read_start(sql, 6) != "select":
             return
         text = sql.lower()
-        watched = overwritten_tables.union(extended_tables.copy())
-        for resource, table in watched - (reported_tables if self._tables.policy == "warn" else set()):
+        watched = overwritten_tables - (reported_tables if self._tables.policy == "warn" else set())
+        for resource, table in watched | (set(extended_tables) - reported_inserts):
             if (
                 resource != self.names[0]
                 or table in self._is_contended
@@ -351,6 +353,7 @@ class TableUsage:
             extended_tables[resource, table] = weakref.ref(block)
             if self._checks[table] or self._is_contended.get(table):
                 warn_once(CHECKED_INSERT.format(table, resource) + DECLARATION)
+                reported_inserts.add((resource, table))
 
     def _check(self, text: str, overwritten: str | None) -> None:
         """`overwritten` is the table of an update that does not add to the old value."""
