@@ -297,6 +297,24 @@ def test_a_copy_of_the_table_without_its_key_is_refused(server, connection):
     server.run(f"drop table copy_{server.account}")
 
 
+def test_a_refusal_that_cannot_be_checked_is_an_error(sqlite):
+    attempts, xid = [], secrets.token_hex(8)
+
+    def connect():
+        attempts.append(None)
+        if len(attempts) == 2:
+            raise TimeoutError("the pool is exhausted")
+        return sqlite.connect()
+
+    for expected in TimeoutError, assent.Refused:
+        with pytest.raises(expected), UNSIGNED.enter(connect, make_request("action", xid)):
+            raise assent.Refused("sold out")
+    connection = sqlite.connect()
+    with pytest.raises(assent.Refused), UNSIGNED.enter(connection, make_request("action", xid)):
+        connection.close()
+        raise assent.Refused("sold out")
+
+
 @pytest.mark.parametrize("token", ["", "5"])
 @pytest.mark.parametrize("op", ["confirm", "cancel"])
 def test_unfinished_work_refuses_every_later_call(sqlite, op, token):

@@ -241,6 +241,17 @@ def test_a_block_may_catch_an_error_and_return_a_refusal(participant, status):
     assert participant.read_stored() == 100
 
 
+@pytest.mark.parametrize("kind", [kind for kind in KINDS if "owned" in kind])
+def test_a_returned_refusal_after_a_commit_is_an_error(participant):
+    async def plan(participant, handle, open_block):
+        async with open_block() as call:
+            await participant.add(handle, 10)
+            await resolve(call.connection.commit())
+            return 409, {}
+
+    assert (participant.call(plan), participant.call(respond_inside(409)), participant.read_stored()) == (500, 500, 110)
+
+
 @pytest.mark.parametrize("kind", KINDS)
 def test_only_a_successful_response_commits(participant):
     for name, plan in DENIALS.items():

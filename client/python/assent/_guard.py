@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterat
 from ._blocking import is_blocking, make_blocking, make_blocking_context, shield
 from ._call import ID_BYTES_MAX, Call, Request, make_scoped_key, parse_call, read_headers, verify_signature
 from ._call_sites import check_name, compare_request, early_loads, is_unfinished, note_entry
-from ._database import ENDED, GUARD_TABLE, check_table_name
+from ._database import ENDED, GUARD_TABLE, Database, check_table_name
 from ._driver_writes import check_consumer, watch_consumer
 from ._error_responses import OF_DELIVERY, find_outcome
 from ._errors import Error, Refused
@@ -176,13 +176,19 @@ async def run_transaction(
             await local.conclude(is_committed)
 
 
-async def enter_alone(connection: object, table: str, call: Call) -> str:
-    """Enter the call in a transaction without work.  It follows a failed block, whose hooks must not run."""
+@contextlib.asynccontextmanager
+async def run_alone(connection: object) -> AsyncIterator[Database]:
+    """A transaction without work.  It may follow a failed block, whose hooks must not run."""
     local = await open_local(connection)
     local.runs_hooks = False
     async with run_transaction(local):
-        await local.database.limit_lock_wait()
-        return await Rows(local.database, table, call).enter()
+        yield local.database
+
+
+async def enter_alone(connection: object, table: str, call: Call) -> str:
+    async with run_alone(connection) as database:
+        await database.limit_lock_wait()
+        return await Rows(database, table, call).enter()
 
 
 async def query_outcome(connection: object, table: str, call: Call) -> str:
@@ -482,13 +488,19 @@ class GuardedBlock:
 
     async def _check_rollback(self) -> None:
         """A refused action is not repeated and may have no compensation, so nothing else would find an early commit."""
-        state = None
-        if not self._local.has_framework or self._local.database.may_have_committed:  # spares a framework's listeners
-            with shield(), contextlib.suppress(Exception):  # as when the rollback has reset a tenant's schema
-                local = await open_local(self._local.handle)
-                local.runs_hooks = False
-                async with run_transaction(local):
-                    state = await self._rows.find_unfinished(local.database)
+        local = self._local
+        if local.has_framework and not local.database.may_have_committed:  # spares a framework's listeners
+            return
+        if local.source is None and local.database.is_closed():  # as it may be in each repetition
+            return
+        try:
+            with shield():
+                async with run_alone(local.handle) as database:
+                    state = await self._rows.find_unfinished(database)
+        except Exception as error:
+            if is_missing_table(error):  # the rollback has reset a tenant's schema
+                return
+            raise
         if state is not None:
             raise self._rows.describe_unfinished(state)
 
@@ -580,10 +592,8 @@ def run_guarded(
 async def record_contradiction(connection: object, table: str, call: Call) -> None:
     """When the handler responded, the guard no longer had a connection.  The branch's next call brings one."""
     if contradicted and (key := (table, make_scoped_key(call), call.branch)) in contradicted:
-        local = await open_local(connection)
-        local.runs_hooks = False
-        async with run_transaction(local):
-            await Rows(local.database, table, call).mark_unfinished()
+        async with run_alone(connection) as database:
+            await Rows(database, table, call).mark_unfinished()
         contradicted.pop(key, None)
 
 

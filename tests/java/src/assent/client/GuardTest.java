@@ -209,6 +209,35 @@ class GuardTest {
 
     @ParameterizedTest
     @MethodSource("databases")
+    void aRefusalThatCannotBeCheckedIsAnError(String url) throws Exception {
+        assertThrows(SQLException.class, () -> handle(url, "refusing-unchecked", "action", (connection, call) -> {
+            connection.setAutoCommit(true); // which commits, and makes PostgreSQL's driver refuse the rollback
+            throw new Guard.Refusal("sold out");
+        }));
+        assertEquals(409, handle(url, "refusing-closed", "action", (connection, call) -> {
+            connection.close();
+            throw new Guard.Refusal("sold out");
+        }));
+    }
+
+    @Test
+    void aRefusalStandsIfTheRollbackHidesTheTable() throws Exception {
+        databases();
+        Map<String, String> headers = Map.of("Assent-Xid", "refusing-tenant", "Assent-Branch", "b", "Assent-Op", "action");
+        try (Connection connection = World.plain(World.POSTGRESQL).getConnection();
+                Statement statement = connection.createStatement()) {
+            statement.execute("set search_path = pg_catalog");
+            connection.setAutoCommit(false);
+            statement.execute("set local search_path to default");
+            Guard guard = Guard.unsigned(new SingleConnectionDataSource(connection, true));
+            assertEquals(409, guard.handle("POST", "/", headers::get, null, (same, call) -> {
+                throw new Guard.Refusal("sold out");
+            }));
+        }
+    }
+
+    @ParameterizedTest
+    @MethodSource("databases")
     void anEffectThatCommitsAndThenReturnsRunsOnce(String url) throws Exception {
         int account = World.openAccount(url);
         for (int i = 0; i < 2; i++) {

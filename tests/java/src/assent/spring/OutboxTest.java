@@ -249,12 +249,12 @@ class OutboxTest {
         Logger log = Logger.getLogger("assent.spring");
         try (ConfigurableApplicationContext context = StarterTest.start(pool, "assent.nodes=" + World.NODES,
                 "assent.outbox-resource=" + resource, "logging.level.assent.spring=warn")) {
-            log.setFilter(entry -> warnings.add(Arrays.toString(entry.getParameters())));
+            log.setFilter(entry -> warnings.add(entry.getMessage() + Arrays.toString(entry.getParameters())));
             work.accept(context.getBean(DataSource.class), context.getBean(Outbox.class));
         } finally {
             log.setFilter(null);
         }
-        return warnings.stream().filter(warning -> !warning.equals("null")).toList();
+        return warnings;
     }
 
     static final class Refund {

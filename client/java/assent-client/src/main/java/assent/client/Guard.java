@@ -254,9 +254,8 @@ public final class Guard {
                 try {
                     effect.apply(connection, call);
                 } catch (Refusal e) { // without a repetition or compensation, nothing else would notice an early commit
-                    if (!fenced && call.op().equals("action") && !connection.isClosed()
-                            && LocalTransaction.rollBack(connection, e)) {
-                        rows.checkFinished(e);
+                    if (!fenced && call.op().equals("action") && !connection.isClosed()) {
+                        rows.checkRollback(e);
                     }
                     throw e;
                 }

@@ -143,14 +143,20 @@ final class GuardRows {
         return row.found && (row.state == TRIED || row.state == CONFIRMED);
     }
 
-    /** After a failed call has rolled back. Throws if it has committed a part of its work. */
-    void checkFinished(Throwable refusal) throws SQLException {
+    /** Rolls a refused call back. Throws if it may have committed a part of its work, so that the cluster repeats it. */
+    void checkRollback(Throwable refusal) throws SQLException {
+        if (!LocalTransaction.rollBack(connection, refusal)) {
+            throw new SQLException("the rollback of a refused action has failed, so its work may have stayed", refusal);
+        }
         Row found;
         try {
             found = execute("select state, token, 2 from assent_branch where xid = ? and branch = ? and state < 0",
                     shared || scopedKey == null ? call.xid() : scopedKey, call.branch());
-        } catch (SQLException e) { // as when the rollback has reset a tenant's schema
-            refusal.addSuppressed(e);
+        } catch (SQLException e) {
+            if (e.getSQLState() == null || !e.getSQLState().startsWith("42")) {
+                throw e;
+            }
+            refusal.addSuppressed(e); // the rollback has reset a tenant's schema or role, as it would in each repetition
             return;
         }
         if (found.found) {
