@@ -19,7 +19,8 @@ from servers import execute
 import assent
 from assent import _call, _rows
 from assent._blocking import run
-from assent._guard import parse_key, run_transaction
+from assent._guard import parse_key
+from assent._guarded_block import run_transaction
 from assent._local import open_local
 
 KEY = "0123456789abcdef"

@@ -35,7 +35,7 @@ import assent
 import assent.django
 import assent.fastapi
 import assent.flask
-from assent import _guard, _held_blocks, _scope
+from assent import _guarded_block, _held_blocks, _scope
 from assent._blocking import run
 
 
@@ -705,7 +705,7 @@ def test_a_lock_around_a_block_protects_its_rows(postgresql, caplog, monkeypatch
         await insert_once(request)
 
     monkeypatch.setattr(_held_blocks, "WAIT_SECONDS", seconds)
-    monkeypatch.setattr(_guard, "await_held_blocks", note_arrival)
+    monkeypatch.setattr(_guarded_block, "await_held_blocks", note_arrival)
     is_async, prefix, finished, has_arrived = driver == "asyncpg", secrets.token_hex(8), [], threading.Event()
     of_test, url = f"from account where id like '{prefix}%'", postgresql.url.replace("psycopg", driver)
     engine = (create_async_engine if is_async else sqlalchemy.create_engine)(url, poolclass=sqlalchemy.NullPool)

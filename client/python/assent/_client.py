@@ -15,7 +15,7 @@ from ._blocking import BlockingContext, make_blocking, make_blocking_context, sh
 from ._call import Call
 from ._database import GUARD_TABLE, check_table_name
 from ._errors import Error, OutcomeUnknown
-from ._guard import query_outcome, run_guarded
+from ._guarded_block import query_outcome, run_guarded
 from ._json import decode, encode, name_fields
 from ._local import is_connector, open_local
 from ._scope import install_early_hooks, warn_once, watch_submission

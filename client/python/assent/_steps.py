@@ -22,7 +22,7 @@ from ._call import Call, Request, parse_call, read_headers, verify_signature
 from ._database import GUARD_TABLE, check_table_name
 from ._declaration import MARK, RESULT, Declaration, Function, check_name
 from ._errors import Error, Refused
-from ._guard import REFUSALS, GuardedBlock, run_transaction
+from ._guarded_block import REFUSALS, GuardedBlock, run_transaction
 from ._local import Local, is_connector, open_local
 from ._lock_waits import HELD_FOR_STEP, watch_step
 from ._missed_rows import MissedRows
