@@ -11,11 +11,14 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.client.AssentException;
 import assent.client.Guard;
+import assent.jta.AssentJta;
 import assent.spring.StarterTest.Account;
 import assent.test.World;
 import com.zaxxer.hikari.HikariDataSource;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
+import jakarta.transaction.Transaction;
+import jakarta.transaction.TransactionManager;
 import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
@@ -64,6 +67,7 @@ class EscapeTest {
 
     private final int account = World.openAccount(POSTGRESQL, MARIADB);
     private final AtomicReference<String> key = new AtomicReference<>("bank-a");
+    private final List<Transaction> suspended = new CopyOnWriteArrayList<>();
 
     /** Its class can be proxied. */
     static class Router extends AbstractRoutingDataSource {
@@ -140,6 +144,40 @@ class EscapeTest {
                 return false;
             }
         });
+    }
+
+    /** Spring reports each as "probably rolled back". */
+    @ParameterizedTest
+    @CsvSource({"commit, 2", "suspend, 0", "rollback, 0"})
+    void anEndByTheApplicationIsNotReportedAsARollback(String end, long balance, CapturedOutput output) throws Exception {
+        try (ConfigurableApplicationContext context = start(beans -> { })) {
+            TransactionManager manager = context.getBean(AssentJta.class);
+            Runnable work = () -> {
+                World.add(context.getBean("bank-a", DataSource.class), account, 1);
+                assertDoesNotThrow(() -> {
+                    switch (end) {
+                        case "commit" -> manager.commit();
+                        case "rollback" -> manager.rollback();
+                        default -> suspended.add(manager.suspend());
+                    }
+                });
+            };
+            String cause = "has committed or suspended the JTA transaction";
+            assertRefused(end.equals("rollback") ? "probably rolled back" : cause, () -> run(context, work));
+            rollBackSuspended(manager);
+            assertFalse(output.getAll().contains(cause));
+            runAndFail(context, work);
+            rollBackSuspended(manager);
+            assertEquals(!end.equals("rollback"), output.getAll().contains(cause));
+            assertEquals(balance, World.balance(POSTGRESQL, account));
+        }
+    }
+
+    private void rollBackSuspended(TransactionManager manager) throws Exception {
+        if (!suspended.isEmpty()) {
+            manager.resume(suspended.remove(0));
+            manager.rollback();
+        }
     }
 
     @ParameterizedTest

@@ -175,6 +175,11 @@ public final class AssentJta
         return activeTransaction() != null;
     }
 
+    /** Not part of the API. Whether this thread is without a transaction, although {@code begun} has not rolled back. */
+    public boolean hasLeft(Transaction begun) {
+        return currentTransaction() == null && begun instanceof GlobalTransaction ours && !ours.isRolledBack();
+    }
+
     /** Not part of the API. Like {@link #setRollbackOnly}, but the commit's exception has this cause. */
     public void markForRollback(Throwable cause) {
         requireTransaction().markForRollback(cause);

@@ -85,6 +85,7 @@ final class GlobalTransaction implements Transaction {
     private volatile boolean uncertain;
     /** It is nested and has voted, so this process does not learn its outcome. */
     private volatile boolean voted;
+    private volatile boolean rolledBack;
 
     GlobalTransaction(AssentJta jta, TransactionImpl delegate, Duration timeout, Nesting nesting, GuardedCall guarded)
             throws SystemException {
@@ -360,8 +361,13 @@ final class GlobalTransaction implements Transaction {
         return !expired;
     }
 
+    boolean isRolledBack() {
+        return rolledBack;
+    }
+
     private void recordEnd(Outcome outcome) {
         stopTimer();
+        rolledBack = outcome != Outcome.COMMITTED && outcome != Outcome.VOTED && outcome != Outcome.UNKNOWN;
         call.end(outcome == Outcome.COMMITTED);
         jta.statistics().recordEnd(outcome, System.nanoTime() - beginTime);
     }

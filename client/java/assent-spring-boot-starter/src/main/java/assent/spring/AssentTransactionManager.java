@@ -2,11 +2,13 @@ package assent.spring;
 
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy;
 import assent.spring.web.JoinedSynchronizations;
 import assent.spring.web.SpringInternals;
 import jakarta.transaction.NotSupportedException;
 import jakarta.transaction.RollbackException;
 import jakarta.transaction.SystemException;
+import jakarta.transaction.Transaction;
 import jakarta.transaction.UserTransaction;
 import java.util.Map;
 import java.util.Objects;
@@ -18,6 +20,7 @@ import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.transaction.NestedTransactionNotSupportedException;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
+import org.springframework.transaction.TransactionSystemException;
 import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.transaction.jta.JtaTransactionObject;
@@ -35,6 +38,10 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     /** The resource of a joined request, a step or an effect that is the status of its latest outermost method. */
     private static final Object OUTERMOST_METHOD = new Object();
 
+    private static final String LEFT = "the application has committed or suspended the JTA transaction within a transactional "
+            + "method, so its work may have stayed, and later statements have committed by themselves. Leave that to Spring, and "
+            + "use REQUIRES_NEW or NOT_SUPPORTED";
+
     private final transient AssentJta jta;
     private final transient MonitorCheck monitors = new MonitorCheck(MonitorCheck.LIBRARY);
     private transient ListableBeanFactory beans;
@@ -45,6 +52,8 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     /** If a {@code NESTED} method takes part in the thread's transaction, it has the status with which it does so. */
     private static final class Scope extends JtaTransactionObject {
         private TransactionStatus participation;
+        /** Null once Spring has begun to end it. */
+        private Transaction begun;
 
         Scope(UserTransaction transaction) {
             super(transaction);
@@ -104,10 +113,23 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         return status.hasTransaction() && status.getTransaction() instanceof Scope scope ? scope.participation : null;
     }
 
+    /** Spring would take the absence of its transaction for a rollback. */
+    private boolean hasLeftTransaction(DefaultTransactionStatus status) {
+        if (!(status.getTransaction() instanceof Scope scope)) {
+            return false;
+        }
+        Transaction begun = scope.begun;
+        scope.begun = null;
+        return jta.hasLeft(begun);
+    }
+
     @Override
     protected void doRollback(DefaultTransactionStatus status) {
         TransactionStatus participation = findParticipation(status);
         if (participation == null) {
+            if (hasLeftTransaction(status)) {
+                jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, LEFT);
+            }
             super.doRollback(status);
         } else if (!participation.isCompleted()) {
             rollback(participation);
@@ -120,6 +142,9 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         ChangedSessions changed = BootClasses.HAS_HIBERNATE && !definition.isReadOnly() && !jta.isStrict()
                 ? ChangedSessions.find() : null;
         super.doJtaBegin(transaction, definition);
+        if (transaction instanceof Scope scope) {
+            scope.begun = jta.getTransaction();
+        }
         if (changed != null) {
             jta.putResource(ChangedSessions.class, changed);
         }
@@ -215,6 +240,8 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         if (findParticipation(status) != null) {
             commit(findParticipation(status));
             return;
+        } else if (hasLeftTransaction(status)) {
+            throw new TransactionSystemException(LEFT);
         }
         try {
             super.doCommit(status);
