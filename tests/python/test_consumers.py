@@ -302,14 +302,14 @@ def test_a_change_of_a_detached_object_is_reported(run_consumer, caplog):
 def test_a_reload_that_drops_a_change_is_reported(run_consumer, caplog):
     async def test(layer, guard, account):
         session = layer.handle
-        for method, flushes in itertools.product(("refresh", "expire_all", "expunge_all"), (True, False)):
+        for method, flushes in itertools.product(("refresh", "expire_all", "expunge", "expunge_all"), (True, False)):
             with expect_report("" if flushes else "logged", f"{method}() has dropped", caplog):
                 async with consume(guard, layer, secrets.token_hex(8)):
                     await layer.execute(f"update account set balance = balance + 1 where id = '{account}'")
                     (row := session.get(stacks.Account, account)).balance += 10
                     if flushes:
                         session.flush()
-                    session.refresh(row) if method == "refresh" else getattr(session, method)()
+                    getattr(session, method)(*[] if method.endswith("_all") else [row])
         for name, report in ("balance", "logged"), ("id", ""):
             with expect_report(report, "refresh() has dropped", caplog):
                 async with consume(guard, layer, secrets.token_hex(8)):
@@ -317,7 +317,7 @@ def test_a_reload_that_drops_a_change_is_reported(run_consumer, caplog):
                     (row := session.get(stacks.Account, account)).balance += 10
                     session.refresh(row, [name])
 
-    assert run_consumer(test) == 48
+    assert run_consumer(test) == 60
 
 
 @pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "psycopg", "postgresql")], ids=str)

@@ -71,6 +71,22 @@ def test_a_payload_with_a_masked_secret(caplog, kind, report):
         assent.Step("http://127.0.0.1/", "", pydantic.create_model("Gift", code=(kind, ...))(code="*" * 10))
 
 
+class Line(pydantic.BaseModel):
+    cents: int
+
+
+class ColdLine(Line):
+    surcharge: int = pydantic.Field(serialization_alias="coldCents")
+    note: str = pydantic.Field(exclude=True)
+
+
+@pytest.mark.parametrize("kind, report", [(Line, "logged"), (ColdLine, ""), (pydantic.SerializeAsAny[Line], "")], ids=str)
+def test_a_payload_without_the_field_of_a_subclass(caplog, kind, report):
+    order = pydantic.create_model("Order", lines=(list[kind], ...))(lines=[ColdLine(cents=10, surcharge=5, note="")])
+    with expect_report(report, "sent without ColdLine.", caplog):
+        assent.Step("http://127.0.0.1/", "", order)
+
+
 def test_the_node_logs_a_page_that_counts_as_success(assent_client, tmp_path_factory):
     bodies = {"/text": b"ok <html>", "/json": b'{"page": "<html>"}', "/page": b"\n<!DOCTYPE html><title>Shop</title>"}
     with servers.serve(lambda request: (200, bodies[request.target])) as url:

@@ -10,6 +10,7 @@ from decimal import Decimal
 from typing import Any
 
 from ._scope import warn_once
+from ._values import find_models
 
 MASK = '"**********"'  # as pydantic writes a SecretStr
 
@@ -19,6 +20,18 @@ def decode(text: bytes) -> Any:
 
 
 encode_plain = json.JSONEncoder(ensure_ascii=False, allow_nan=False).encode
+
+
+def check_subclasses(payload: object, text: str) -> None:
+    """pydantic writes a nested model as its declared class."""
+    for path, model in find_models(payload):
+        inherited = getattr(type(model).__base__, "model_fields", None) if path else None
+        for name in model.model_fields_set - inherited.keys() if inherited else ():
+            field = type(model).model_fields.get(name)
+            if field and not field.exclude and f"{encode_plain(field.serialization_alias or name)}:" not in text:
+                warn_once(
+                    f"a payload is sent without {type(model).__name__}.{name}: declare that subclass, or exclude it"
+                )
 
 
 def encode(value: object) -> str:
@@ -46,6 +59,7 @@ def encode(value: object) -> str:
         text = encode(value.model_dump(mode="json", by_alias=True))
         if MASK in text and "Secret" in repr(value):
             warn_once(f"a payload of {type(value).__name__} is sent with {MASK} for a secret: send its value instead")
+        check_subclasses(value, text)
         return text
     return encode_plain(value)
 

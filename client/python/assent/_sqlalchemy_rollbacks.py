@@ -310,7 +310,7 @@ def wrap_reload(original: Callable[..., None]) -> Callable[..., None]:
     return reload
 
 
-for method_name in "refresh", "expire_all", "expunge_all":
+for method_name in "refresh", "expire_all", "expunge", "expunge_all":
     setattr(Session, method_name, wrap_reload(vars(Session)[method_name]))
 
 
