@@ -3,10 +3,8 @@ package assent.test;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import assent.client.AssentClient;
-import java.io.IOException;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Proxy;
-import java.net.ServerSocket;
 import java.sql.SQLException;
 import java.util.List;
 import java.util.Map;
@@ -27,6 +25,7 @@ import org.springframework.jdbc.datasource.DriverManagerDataSource;
 
 /** The servers that java.py has started, and an H2 server and an Artemis broker in this process. */
 public final class World {
+    private static final AtomicInteger LAST_PORT = new AtomicInteger(30_000);
     public static final String NODES = System.getenv("TEST_NODES");
     public static final String PASSWORD = System.getenv("TEST_PASSWORD");
     public static final String POSTGRESQL = System.getenv("TEST_POSTGRESQL");
@@ -146,11 +145,9 @@ public final class World {
         return broker;
     }
 
-    /** Safe because the suite has a network namespace of its own. */
-    public static int findFreePort() throws IOException {
-        try (ServerSocket socket = new ServerSocket(0)) {
-            return socket.getLocalPort();
-        }
+    /** The tests have a network namespace of their own, in which neither the servers nor the kernel choose these ports. */
+    public static int findFreePort() {
+        return LAST_PORT.incrementAndGet();
     }
 
     /** Tells {@code listener} "before NAME CALL" and "after NAME CALL" for each XA call through {@code target}. */

@@ -3,8 +3,6 @@ package assent.steps;
 import assent.client.AssentClient;
 import assent.jta.AssentJta;
 import assent.steps.Shop.Code;
-import java.io.IOException;
-import java.net.ServerSocket;
 import java.util.Map;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentHashMap;
@@ -19,6 +17,7 @@ import org.springframework.web.client.RestTemplate;
 
 /** A running {@link Shop} on one of the databases that java.py has started. That database is not registered. */
 final class Service implements AutoCloseable {
+    private static final AtomicInteger LAST_PORT = new AtomicInteger(30_000);
     static final String NODES = System.getenv("TEST_NODES");
     static final String LOGIN = "?user=assent&password=" + System.getenv("TEST_PASSWORD");
     static final String POSTGRESQL = System.getenv("TEST_POSTGRESQL") + LOGIN;
@@ -53,11 +52,9 @@ final class Service implements AutoCloseable {
         this.jta = context.getBean(AssentJta.class);
     }
 
-    /** Safe because the tests have a network namespace of their own. */
-    static int findFreePort() throws IOException {
-        try (ServerSocket socket = new ServerSocket(0)) {
-            return socket.getLocalPort();
-        }
+    /** The tests have a network namespace of their own, in which neither the servers nor the kernel choose these ports. */
+    static int findFreePort() {
+        return LAST_PORT.incrementAndGet();
     }
 
     static JdbcTemplate connect(String database) {

@@ -729,7 +729,7 @@ class StepsTest {
     @Test
     void aJoinedWriteBesideACacheIsReported() {
         CLIENT.post("/resource/bank-a/test", Map.of());
-        try (Service s = new Service(POSTGRESQL, new int[] {Shop.call(Service::findFreePort)},
+        try (Service s = new Service(POSTGRESQL, new int[] {Service.findFreePort()},
                 "assent.datasource-resource=bank-a", "assent.propagation.unseen-writes=refuse", "shop.cache=true",
                 "spring.jpa.properties.jakarta.persistence.sharedCache.mode=ALL",
                 "spring.jpa.properties.hibernate.cache.region.factory_class=" + UnseenWriteChecks.Cache.class.getName())) {
@@ -745,7 +745,7 @@ class StepsTest {
     @Test
     void aJoinedLockThatMayGuardAnotherDatabaseCausesAWarning() {
         CLIENT.post("/resource/bank-a/test", Map.of());
-        try (Service s = new Service(POSTGRESQL, new int[] {Shop.call(Service::findFreePort)},
+        try (Service s = new Service(POSTGRESQL, new int[] {Service.findFreePort()},
                 "assent.datasource-resource=bank-a", "assent.datasources.bank-b.url=" + MARIADB)) {
             int account = openAccount(POSTGRESQL, MARIADB);
             JdbcTemplate second = new JdbcTemplate(s.context.getBean("bank-b", DataSource.class));

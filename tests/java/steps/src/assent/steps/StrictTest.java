@@ -248,7 +248,7 @@ class StrictTest {
     }
 
     private static Service start(String strict) {
-        return new Service(POSTGRESQL, new int[] {Shop.call(Service::findFreePort)}, "assent.datasource-resource=bank-a",
+        return new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a",
                 "assent.datasources.bank-b.url=" + MARIADB, "shop.cache=true", "assent.strict=" + strict,
                 "assent.intended=caches,synchronized-blocks");
     }
