@@ -19,6 +19,7 @@ import django.urls
 import fastapi
 import fastapi.responses
 import flask
+import flask.views
 import httpx
 import pydantic
 import pytest
@@ -1037,6 +1038,40 @@ def test_fastapi_judges_models_and_watches_synchronous_dependencies(sqlite, tmp_
         until(lambda: len(late) == 2, "the late blocks have begun")
     assert set(late) == {"CONFLICT", None} and "begins after its handler has returned" in caplog.text
     assert sqlite.run("select * from assent_branch") == []
+
+
+def test_a_flask_participant_may_be_a_class(sqlite):
+    def respond(request, status):
+        with orm.Session(engine) as session, UNSIGNED.enter(session, request):
+            if status == 425:
+                raise assent.Refused("later", status)
+            return {}, status
+
+    class Method(flask.views.MethodView):
+        @assent.flask.participant
+        def post(self, request, status):
+            return respond(request, status)
+
+    class Whole(flask.views.MethodView):
+        decorators = (assent.flask.participant,)
+
+        def post(self, status):
+            return respond(assent.flask.read_request(), status)
+
+    app, engine = flask.Flask(__name__), sqlalchemy.create_engine(sqlite.url)
+    for kind in Method, Whole:
+        app.add_url_rule(f"/{kind.__name__}/<int:status>", view_func=kind.as_view(kind.__name__))
+    for kind in Method, Whole:
+        for status in 409, 425, 200:
+            headers = make_request("action", f"{kind.__name__}{status}").headers
+            assert app.test_client().post(f"/{kind.__name__}/{status}", headers=headers).status_code == status
+    engine.dispose()
+    assert sorted(sqlite.run("select xid from assent_branch")) == [("Method200",), ("Whole200",)]
+
+
+def test_a_django_participant_is_no_method():
+    with pytest.raises(TypeError, match="class-based view"):
+        assent.django.participant(lambda self, request: None)
 
 
 def test_a_fastapi_endpoint_may_be_any_callable(sqlite):

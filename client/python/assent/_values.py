@@ -113,7 +113,7 @@ def dump(value: Any) -> Any:
     if isinstance(value, datetime.timedelta):
         return {"days": value.days, "seconds": value.seconds, "microseconds": value.microseconds}
     if isinstance(value, collections.abc.Mapping):
-        return {str(dump(key)): dump(member) for key, member in value.items()}
+        return {dump_key(key): dump(member) for key, member in value.items()}
     if isinstance(value, list | tuple | set | frozenset):
         return [dump(member) for member in value]
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
@@ -121,6 +121,10 @@ def dump(value: Any) -> Any:
     if hasattr(value, "model_dump_json") and not isinstance(value, type):  # pydantic
         return dump_model(value)
     raise Mismatch(f"{describe_type(type(value))} has no form in JSON: pass its id or parts, or use a dataclass")
+
+
+def dump_key(key: object) -> str:
+    return json.dumps(dump(key)) if isinstance(key, tuple) else str(dump(key))
 
 
 def load(data: Any, kind: Any) -> Any:
@@ -184,6 +188,8 @@ def load_key(key: str, kind: Any) -> Any:
     """JSON has only strings as keys."""
     if isinstance(kind, enum.EnumType):
         return load(next((one.value for one in list[Any](kind) if str(one.value) == key), key), kind)
+    if (typing.get_origin(kind) or kind) is tuple or hasattr(kind, "_fields"):
+        return load(json.loads(key), kind)
     return load(int(key) if kind is int else key, kind)
 
 

@@ -158,6 +158,8 @@ def participant(view: Callable[..., Any]) -> Callable[..., Any]:
     """
     if inspect.iscoroutinefunction(view):
         raise TypeError("a participant's view must be synchronous, as Django's transactions are")
+    if next(iter(inspect.signature(view, follow_wrapped=False).parameters), "") == "self":
+        raise TypeError("participant decorates a function: in a class-based view, use assent.django.read_request()")
     deciding_view = wrap_view(view, lambda: Handler(_describe_response))
 
     @functools.wraps(view)

@@ -9,7 +9,7 @@ import flask
 from . import Refused, Request
 from ._call import read_wsgi_target
 from ._error_responses import read_status
-from ._handler import FinalResponse, Handler, wrap_view
+from ._handler import FinalResponse, Handler, find_request_position, wrap_view
 from ._propagation import REFUSAL_HEADER
 from ._scope import get_handler_scope, watch_wsgi_call
 
@@ -77,14 +77,18 @@ flask.Flask.finalize_request = _check_response  # type: ignore[method-assign,ass
 def participant(view: Callable[..., Any]) -> Callable[..., Any]:
     """Call the view with the request for the guard as its first argument.  `Refused` becomes the response.
 
+    A method gets it after `self`.  A view that takes none, as for the `decorators` of a class, uses `read_request()`.
     A guarded block on a session commits when the view has returned a successful response, and otherwise rolls back.
     """
     deciding_view = wrap_view(view, lambda: Handler(_describe_response))
+    position = find_request_position(view)
 
     @functools.wraps(view)
     def respond(*args: Any, **kwargs: Any) -> Any:
+        if position is not None:
+            args = (*args[:position], read_request(), *args[position:])
         try:
-            return flask.current_app.ensure_sync(deciding_view)(read_request(), *args, **kwargs)
+            return flask.current_app.ensure_sync(deciding_view)(*args, **kwargs)
         except Refused as refusal:
             return flask.Response(str(refusal), refusal.status, mimetype="text/plain")
 
