@@ -476,7 +476,7 @@ def test_a_drivers_write_across_the_border_of_a_block_is_reported(run_consumer, 
 
 
 @pytest.mark.parametrize("stack", DRIVERS, ids=str)
-def test_each_way_to_write_through_another_connection_is_reported(run_consumer, caplog):
+def test_each_way_to_write_through_another_connection_is_reported(run_consumer, stack, caplog):
     async def test(layer, guard, account):
         async def prepare(sql):
             await (await other.handle.prepare(sql)).fetch()
@@ -493,6 +493,9 @@ def test_each_way_to_write_through_another_connection_is_reported(run_consumer, 
         update = f"update account set balance = balance + 1 where id = '{account}'"
         ways = [(other.execute, f"with one as ({update} returning id) select id from one", "logged"),
                 (other.execute, "with one as (select 1) select * from one", "")]
+        if stack.server == "postgresql":
+            await other.execute(f"create procedure credit_{account}() language sql as $${update}$$")
+            ways += [(other.execute, f"call credit_{account}()", "logged")]
         if layer.driver == "asyncpg":
             ways += [(prepare, update, "logged"), (prepare, update + " and false", ""), (prepare, "select 1", ""),
                      (lambda table: other.handle.copy_records_to_table(table, records=[]), "account", "logged")]

@@ -316,6 +316,15 @@ def test_a_refusal_that_cannot_be_checked_is_an_error(sqlite):
         raise assent.Refused("sold out")
 
 
+def test_a_refusal_after_a_commit_on_a_lost_connection_is_an_error(postgresql):
+    connection = postgresql.connect()
+    with pytest.raises(psycopg.OperationalError), UNSIGNED.enter(connection, make_request("action", secrets.token_hex(8))):
+        connection.commit()
+        with contextlib.suppress(psycopg.OperationalError):
+            connection.execute("select pg_terminate_backend(pg_backend_pid())")
+        raise assent.Refused("sold out")
+
+
 @pytest.mark.parametrize("token", ["", "5"])
 @pytest.mark.parametrize("op", ["confirm", "cancel"])
 def test_unfinished_work_refuses_every_later_call(sqlite, op, token):

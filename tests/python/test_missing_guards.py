@@ -76,14 +76,20 @@ class Line(pydantic.BaseModel):
 
 
 class ColdLine(Line):
-    surcharge: int = pydantic.Field(serialization_alias="coldCents")
-    note: str = pydantic.Field(exclude=True)
+    surcharge: int = pydantic.Field(5, serialization_alias="coldCents")
+    order: object = pydantic.Field(None, exclude=True)
+
+
+class FrozenLine(ColdLine):
+    pass
 
 
 @pytest.mark.parametrize("kind, report", [(Line, "logged"), (ColdLine, ""), (pydantic.SerializeAsAny[Line], "")], ids=str)
 def test_a_payload_without_the_field_of_a_subclass(caplog, kind, report):
-    order = pydantic.create_model("Order", lines=(list[kind], ...))(lines=[ColdLine(cents=10, surcharge=5, note="")])
-    with expect_report(report, "sent without ColdLine.", caplog):
+    order = pydantic.create_model("Order", lines=(dict[str, list[kind]], ...), coldCents=(int, 1))(
+        lines={"a": [line := FrozenLine(cents=10)]})
+    line.order = order
+    with expect_report(report, "sent without FrozenLine.", caplog):
         assent.Step("http://127.0.0.1/", "", order)
 
 
@@ -271,7 +277,7 @@ def test_a_consumer_whose_name_changes(connection, caplog):
 @pytest.mark.parametrize("name, host, report", [
     ("fuel-4711", "fuel", "logged"), ("fuel-47110", "fuel", ""), ("fuel@web-1", "web-1.example.com", "logged"),
     ("fuel-3fa85f64", "fuel", "logged"), ("12345678-1234-4234-8234-123456789012", "fuel", "logged"), ("v20260101", "fuel", ""),
-    ("fuel-pool_1", "fuel", "logged")])
+    ("fuel-pool_1", "fuel", "logged"), ("fuel/2.14.0", "fuel", "logged"), ("fuel.v2", "fuel", "")])
 def test_a_consumer_that_is_named_after_its_process(connection, caplog, monkeypatch, name, host, report):
     monkeypatch.setattr(threading.current_thread(), "name", "pool_1")
     monkeypatch.setattr(os, "getpid", lambda: 4711)

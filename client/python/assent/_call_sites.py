@@ -32,6 +32,7 @@ STANDARD_LIBRARY = sysconfig.get_path("stdlib")
 # The variables of a loop that repeats the same work, or that stands for a broker in a test.
 COUNTER = re.compile(r"^[_ij]$|attempt|retr|tries|(?<!ac)count|handled|processed|tag$|offset")
 RANDOM = re.compile(r"(?<![a-z\d])(?=[a-f]*\d)(?=\d*[a-f])[a-f\d]{8,}(?![a-z\d])|[a-f\d]{8}(?:-[a-f\d]{4}){3}")
+RELEASE = re.compile(r"\d\.\d+\.\d")
 GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 OTHER_SITE = "the guard skips the block at {}, because {} has handled the same {}"
 SAME_NAME = "message under the same name: if they do different work, give each a name of its own"
@@ -45,8 +46,9 @@ OTHER_NAME = (
     "threads, processes and queues"
 )
 NAME_OF_PROCESS = (
-    "a consumer's name seems to contain a random id, its thread, __main__, or the id or host of its process.  If it "
-    "differs between workers or after a restart, a redelivered message is handled again: use a constant name"
+    "a consumer's name seems to contain a random id, a release, its thread, __main__, or the id or host of its "
+    "process.  If it differs between workers or after a restart, a redelivered message is handled again: use a "
+    "constant name"
 )
 OTHER_REQUEST = (
     "the guard skips a repeated {}, but its path or body differs from that of the first: give each piece of work "
@@ -146,7 +148,7 @@ def check_name(consumer: str) -> None:
     owners = socket.gethostname().partition(".")[0], threading.current_thread().name
     has_pid = os.getpid() >= 100 and str(os.getpid()) in re.findall(r"\d+", consumer)
     has_owner = any(one in consumer and re.search(r"\d", one) for one in owners) or "_main__" in consumer
-    if has_pid or has_owner or RANDOM.search(consumer):
+    if has_pid or has_owner or RANDOM.search(consumer) or RELEASE.search(consumer):
         warn_once(NAME_OF_PROCESS)
 
 

@@ -58,7 +58,8 @@ def is_direct_call() -> bool:
 def is_write(owner: Any, method: str, sql: object, result: object) -> bool:
     if method.startswith("copy"):  # psycopg's has not begun yet
         return method != "copy" or "stdin" in str(sql).lower()
-    if has_writing_clause(sql):
+    is_postgresql = hasattr(owner, "statusmessage") or not hasattr(owner, "rowcount")  # which counts no rows of a CALL
+    if has_writing_clause(sql) or (is_postgresql and read_start(str(sql), 4) == "call"):
         return True
     if hasattr(owner, "rowcount"):
         return has_written(owner, sql)

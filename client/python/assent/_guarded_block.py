@@ -437,8 +437,8 @@ class GuardedBlock:
         local = self._local
         if local.has_framework and not local.database.may_have_committed:  # spares a framework's listeners
             return
-        if local.source is None and local.database.is_closed():  # as it may be in each repetition
-            return
+        if local.source is None and local.database.is_closed() and not local.database.may_have_committed:
+            return  # it may be closed in each repetition
         try:
             with shield():
                 async with run_alone(local.handle) as database:

@@ -303,7 +303,8 @@ def wrap_reload(original: Callable[..., None]) -> Callable[..., None]:
         is_own = caller is not None and caller.f_globals.get("__name__") == Session.__module__
         if isinstance(scope, Block) and scope.is_open and not is_own:
             changed, names = session.dirty, args[1] if len(args) > 1 else options.get(NAMES)
-            if any(one in changed and is_changed(session, one, names) for one in args[:1] or changed):
+            chosen = args[:1] or ([options["instance"]] if "instance" in options else ())
+            if any(one in changed and is_changed(session, one, names) for one in chosen or changed):
                 scope.warn_before_commit(DROPPED.format(f"{original.__name__}()"))
         original(session, *args, **options)
 

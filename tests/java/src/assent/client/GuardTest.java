@@ -41,6 +41,12 @@ class GuardTest {
     }
 
     @Test
+    void aReleaseInAConsumersNameIsNoticed() {
+        assertTrue(ProcessNames.isIn("claims/2.14.0"));
+        assertFalse(ProcessNames.isIn("claims.v2"));
+    }
+
+    @Test
     void scopedKeysMatchTheVectors() throws Exception {
         for (List<String> v : Vectors.read("key")) {
             assertEquals(v.get(4), new Call(v.get(1), v.get(2), v.get(3), "b", "try", 1).scopedKey());

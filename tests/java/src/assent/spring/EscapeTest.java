@@ -148,7 +148,7 @@ class EscapeTest {
 
     /** Spring reports each as "probably rolled back". */
     @ParameterizedTest
-    @CsvSource({"commit, 2", "suspend, 0", "rollback, 0"})
+    @CsvSource({"commit, 2", "its commit, 2", "suspend, 0", "rollback, 0"})
     void anEndByTheApplicationIsNotReportedAsARollback(String end, long balance, CapturedOutput output) throws Exception {
         try (ConfigurableApplicationContext context = start(beans -> { })) {
             TransactionManager manager = context.getBean(AssentJta.class);
@@ -157,6 +157,7 @@ class EscapeTest {
                 assertDoesNotThrow(() -> {
                     switch (end) {
                         case "commit" -> manager.commit();
+                        case "its commit" -> manager.getTransaction().commit();
                         case "rollback" -> manager.rollback();
                         default -> suspended.add(manager.suspend());
                     }

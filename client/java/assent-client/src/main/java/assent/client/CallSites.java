@@ -73,8 +73,9 @@ final class CallSites {
                     + "name in all its threads, processes and queues");
         }
         if (isDelivery && ProcessNames.isIn(call.branch())) {
-            warnOnce("the name of the consumer at " + site + " seems to contain a random id, its thread, or the id or host of "
-                    + "its process. If it differs between workers or after a restart, a redelivered message is handled again");
+            warnOnce("the name of the consumer at " + site + " seems to contain a random id, a release, its thread, or the id "
+                    + "or host of its process. If it differs between workers or after a restart, a redelivered message is "
+                    + "handled again");
         }
         if (verdict == Verdict.NO_TRY) {
             warnOnce("the guard refuses the confirm at " + site + ", because no try has committed here, so its transaction "

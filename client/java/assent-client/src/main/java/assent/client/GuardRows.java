@@ -153,10 +153,10 @@ final class GuardRows {
             found = execute("select state, token, 2 from assent_branch where xid = ? and branch = ? and state < 0",
                     shared || scopedKey == null ? call.xid() : scopedKey, call.branch());
         } catch (SQLException e) {
-            if (e.getSQLState() == null || !e.getSQLState().startsWith("42")) {
+            if (e.getSQLState() == null || !e.getSQLState().matches("42...|22...")) {
                 throw e;
             }
-            refusal.addSuppressed(e); // the rollback has reset a tenant's schema or role, as it would in each repetition
+            refusal.addSuppressed(e); // the rollback has reset a tenant's schema, role or setting, as it would in each repetition
             return;
         }
         if (found.found) {

@@ -12,13 +12,14 @@ final class ProcessNames {
     private static final Pattern NUMBER = Pattern.compile("(?<!\\d)" + PID + "(?!\\d)");
     private static final Pattern RANDOM = Pattern.compile("(?<![a-z\\d])(?=[a-f]*\\d)(?=\\d*[a-f])[a-f\\d]{8,}(?![a-z\\d])"
             + "|[a-f\\d]{8}(?:-[a-f\\d]{4}){3}");
+    private static final Pattern RELEASE = Pattern.compile("\\d\\.\\d+\\.\\d");
     private static final String HOST = readHost().strip().replaceFirst("\\..*", "");
 
     private ProcessNames() {
     }
 
     static boolean isIn(String name) {
-        return PID >= 100 && NUMBER.matcher(name).find() || RANDOM.matcher(name).find()
+        return PID >= 100 && NUMBER.matcher(name).find() || RANDOM.matcher(name).find() || RELEASE.matcher(name).find()
                 || Stream.of(HOST, Thread.currentThread().getName())
                         .anyMatch(owner -> name.contains(owner) && owner.chars().anyMatch(Character::isDigit));
     }

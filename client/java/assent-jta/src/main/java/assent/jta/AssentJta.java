@@ -175,9 +175,9 @@ public final class AssentJta
         return activeTransaction() != null;
     }
 
-    /** Not part of the API. Whether this thread is without a transaction, although {@code begun} has not rolled back. */
+    /** Not part of the API. Whether {@code begun} has ended or been suspended without a rollback or a successor. */
     public boolean hasLeft(Transaction begun) {
-        return currentTransaction() == null && begun instanceof GlobalTransaction ours && !ours.isRolledBack();
+        return getStatus() == Status.STATUS_NO_TRANSACTION && begun instanceof GlobalTransaction ours && !ours.isRolledBack();
     }
 
     /** Not part of the API. Like {@link #setRollbackOnly}, but the commit's exception has this cause. */

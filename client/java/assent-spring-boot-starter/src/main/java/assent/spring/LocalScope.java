@@ -129,8 +129,9 @@ final class LocalScope implements TransactionSynchronization {
     void checkMarker(DoubtPolicy doubts, String work) {
         if (hasMarker && !hasLostWrites && !hasRolledBack && runSql(writer, "release savepoint assent_call") != null) {
             doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, work + " has gone on after a procedure or DDL has "
-                    + "committed or rolled back its earlier writes, or a deadlock in a query with a fetch size has rolled them "
-                    + "back. Run DDL before the transaction, let a procedure signal its error, and read all rows of a query");
+                    + "committed or rolled back its earlier writes, or a deadlock in a query with a fetch size or a lock wait "
+                    + "timeout has rolled them back. Run DDL before the transaction, let a procedure signal its error, read all "
+                    + "rows of a query, and catch no timeout");
         }
         hasMarker = false;
     }
