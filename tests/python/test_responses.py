@@ -1069,6 +1069,11 @@ def test_a_flask_participant_may_be_a_class(sqlite):
     assert sorted(sqlite.run("select xid from assent_branch")) == [("Method200",), ("Whole200",)]
 
 
+def test_the_guard_takes_no_request_of_a_framework(sqlite):
+    with pytest.raises(TypeError, match="read_request"), UNSIGNED.enter(sqlite.connect, flask.Request.from_values()):
+        pass
+
+
 def test_a_django_participant_is_no_method():
     with pytest.raises(TypeError, match="class-based view"):
         assent.django.participant(lambda self, request: None)

@@ -135,6 +135,8 @@ class AsyncGuard(BaseGuard):
             if verdict == "RUN" and handler is not None:
                 request._response.committed.append(functools.partial(block.report_refusal, handler))
 
+        if not hasattr(request, "_response"):
+            raise TypeError(f"enter() takes an assent.Request, as from read_request(), not a {type(request).__name__}")
         uncommitted, handler, outer = request._response.uncommitted, current_handler.get(), current.get()
         request._response.has_block = True
         uncommitted[None] = self._is_strict  # until the database is known

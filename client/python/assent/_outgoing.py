@@ -131,7 +131,8 @@ class ServiceCall:
                     return None
                 failure += " after it had begun its work"
         if is_success:
-            failure += ", but has not joined the transaction: enable joining in that service"
+            failure += ", but has not joined the transaction: enable joining in that service, and let proxies "
+            failure += "pass its Assent headers"
         self._tx._fail(failure)
         if is_success or vote == f"{self.xid}=heuristic":
             return self._tx._record_escape(f"the work of another service may have been committed: {failure}")
