@@ -457,6 +457,12 @@ class ConsumerTest {
             }
             String failure = database.equals(POSTGRESQL) ? "select missing"
                     : "signal sqlstate '40001' set mysql_errno = " + (refuses ? 1213 : 1020); // as after a deadlock or conflict
+            if (!isPostgresql && refuses) { // each refusal is reported, but only the first warning
+                expectReport("has caught an SQL error", () -> deliverInOwn(createId(), () -> {
+                    credit.run();
+                    assertThrows(DataAccessException.class, () -> consumer.run("signal sqlstate '25S03'")); // a reconnection
+                }, NOTHING));
+            }
             expectReport("has caught an SQL error", () -> {
                 consumer.consume(createId(), credit, NOTHING);
                 deliverInOwn(createId(), () -> {

@@ -72,6 +72,8 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.FutureTask;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
+import javax.xml.datatype.DatatypeFactory;
+import javax.xml.datatype.XMLGregorianCalendar;
 import org.apache.ibatis.annotations.CacheNamespace;
 import org.apache.ibatis.annotations.Select;
 import org.apache.ibatis.annotations.Update;
@@ -263,6 +265,14 @@ class LibraryTest {
         }
 
         public void unswipe(int script, ByteBuffer card) {
+        }
+
+        @SagaStep(compensate = "unweigh")
+        public void weigh(int script, XMLGregorianCalendar time, double[] probes) {
+            Shop.runScript(script);
+        }
+
+        public void unweigh(int script, XMLGregorianCalendar time, double[] probes) {
         }
 
         @SagaStep(compensate = "refund")
@@ -852,6 +862,16 @@ class LibraryTest {
         for (ByteOrder order : List.of(ByteOrder.BIG_ENDIAN, ByteOrder.LITTLE_ENDIAN)) {
             assertEquals(order == ByteOrder.BIG_ENDIAN ? 0 : 1, StepsTest.collectWarnings("assent.spring", "This may be",
                     () -> s.run(true, () -> steps.swipe(store(write), ByteBuffer.allocate(2).order(order)))).size());
+        }
+    }
+
+    @Test
+    void aLostTimeZoneIsReported() {
+        for (String zone : List.of("Z", "-05:00")) {
+            XMLGregorianCalendar time =
+                    DatatypeFactory.newDefaultInstance().newXMLGregorianCalendar("2025-09-30T21:30:00" + zone);
+            assertEquals(zone.equals("Z") ? 0 : 1, StepsTest.collectWarnings("assent.spring", "This may be",
+                    () -> s.run(true, () -> steps.weigh(store(write), time, new double[] {-0.0}))).size());
         }
     }
 

@@ -51,6 +51,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.dao.OptimisticLockingFailureException;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.UnexpectedRollbackException;
@@ -428,6 +429,21 @@ class StrictTest {
             log.setLevel(level);
         }
         assertEquals(List.of(), warnings);
+    }
+
+    @Test
+    void aJoinedRequestMayUseTheGuardAgainstRepetitions() throws Exception {
+        int account = openAccount(POSTGRESQL);
+        String id = UUID.randomUUID().toString();
+        Guard.unsigned(Service.connect(POSTGRESQL).getDataSource()).createTable();
+        for (boolean commits : List.of(false, true, true)) {
+            Service.awaitEnd(warning.run(commits, () -> warning.call(warning, () -> {
+                if (Guard.consumeMessage(DataSourceUtils.getConnection(warning.jdbc().getDataSource()), "orders", name -> id)) {
+                    warning.stock.add(account, 1, Way.JPA);
+                }
+            })));
+        }
+        assertEquals(1, Service.readBalance(POSTGRESQL, account));
     }
 
     @Test

@@ -311,8 +311,8 @@ public final class AssentPropagation {
             }
             String refusal = responseHeaders.apply(REFUSAL_HEADER);
             String failure = name + " has responded with " + status + (refusal == null ? "" : ": " + refusal)
-                    + (successful ? ", but has not joined the transaction: enable joining in that service, and do not let "
-                            + "the client follow a redirect by itself" : "");
+                    + (successful ? ", but has not joined the transaction: enable joining in that service, let proxies "
+                            + "pass its Assent headers, and do not let the client follow a redirect by itself" : "");
             URI next = vote == null && refusal == null ? findRepetition(status, responseHeaders.apply("Location")) : null;
             if (next != null && claimXid()) {
                 transaction.completion.children().expectRepetition(header,

@@ -27,6 +27,8 @@ final class LocalScope implements TransactionSynchronization {
     private static final String PGJDBC = "org.postgresql.core.BaseConnection";
     /** A deadlock, and a conflict under MariaDB's {@code innodb_snapshot_isolation}. Both roll back the transaction. */
     private static final Set<Integer> MYSQL_ABORTED = Set.of(1213, 1020);
+    /** MariaDB's driver has replaced a lost session, and with it the transaction. */
+    private static final String RECONNECTED = "25S03";
     /** Null without pgjdbc. */
     private static final Method TRANSACTION_STATE = !ClassUtils.isPresent(PGJDBC, LocalScope.class.getClassLoader()) ? null
             : ClassUtils.getMethodIfAvailable(ClassUtils.resolveClassName(PGJDBC, LocalScope.class.getClassLoader()),
@@ -89,7 +91,7 @@ final class LocalScope implements TransactionSynchronization {
             return result;
         } catch (SQLException e) {
             increments.noteResult(OwnSql.find() == null ? sql : null, null);
-            hasLostWrites |= writer != null && MYSQL_ABORTED.contains(e.getErrorCode());
+            hasLostWrites |= writer != null && (MYSQL_ABORTED.contains(e.getErrorCode()) || RECONNECTED.equals(e.getSQLState()));
             hasFailedInBulk |= writer != null && BulkInserts.mayHaveUndoneWrites(connection, e);
             throw e;
         }

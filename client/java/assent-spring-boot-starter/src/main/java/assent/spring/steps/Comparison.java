@@ -21,7 +21,9 @@ import java.util.SortedMap;
 import java.util.SortedSet;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
+import javax.xml.datatype.XMLGregorianCalendar;
 import org.springframework.beans.BeanUtils;
+import org.springframework.util.CollectionUtils;
 import org.springframework.util.ObjectUtils;
 import org.springframework.util.ReflectionUtils;
 
@@ -69,6 +71,10 @@ public final class Comparison {
                 && (bytes.order() != other.order() || bytes.position() != other.position())) {
             visitor.accept(new Loss("the byte order or position of a ByteBuffer. Pass its values, or a byte[]"));
         }
+        if (value instanceof XMLGregorianCalendar time && copy instanceof XMLGregorianCalendar other
+                && time.getTimezone() != other.getTimezone()) {
+            visitor.accept(new Loss("the time zone of an XMLGregorianCalendar, and so its date and hour. Pass its text"));
+        }
         if (value instanceof Properties all && all.stringPropertyNames().stream().anyMatch(name -> !all.containsKey(name))) {
             visitor.accept(new Loss("the defaults of its Properties. Pass a map with all values"));
         }
@@ -86,8 +92,8 @@ public final class Comparison {
             return value.toString().equals(copy.toString()) ? null : " changes";
         } else if (value.getClass() != copy.getClass()) {
             return " changes from " + value.getClass().getName() + " to " + copy.getClass().getName();
-        } else if (value instanceof Object[] elements) {
-            return compareElements(Arrays.asList(elements), Arrays.asList((Object[]) copy));
+        } else if (value instanceof Object[] || value instanceof double[] || value instanceof float[]) {
+            return compareElements(CollectionUtils.arrayToList(value), CollectionUtils.arrayToList(copy));
         } else if (value instanceof Optional<?> optional) {
             return findDifference(optional.orElse(null), ((Optional<?>) copy).orElse(null));
         } else if (value instanceof Double || value instanceof Float) { // -0.0 loses its sign

@@ -81,7 +81,8 @@ public final class SpringInternals {
             }
             Class<?> type = synchronization.getClass();
             Class<?> owner = ReflectionUtils.findMethod(type, "afterCommit").getDeclaringClass();
-            return owner != TransactionSynchronization.class && !type.getName().startsWith("org.springframework.orm.");
+            return owner != TransactionSynchronization.class && !type.getName().startsWith("org.springframework.orm.")
+                    && !type.getName().startsWith("assent.spring."); // which only check the work
         }
     }
 
