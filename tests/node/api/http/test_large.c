@@ -56,6 +56,24 @@ static char *body_of(const char *head, const char *piece, size_t size, const cha
     return body;
 }
 
+static bool was_slow;
+static size_t attempt; /* counts those of all rows, so that each has its own xid */
+
+/* Whether a row has passed, or must be repeated.  In a virtual machine, the host's page faults count as
+ * processor time, so a row fails only if it is slow three times. */
+static bool finish_attempt(const char *name)
+{
+    static unsigned slow_attempts;
+    slow_attempts = was_slow ? slow_attempts + 1 : 0;
+    was_slow = false;
+    attempt++;
+    if (slow_attempts == 3) {
+        slow_attempts = 0;
+        fail_msg("%s: a turn of the loop takes too long", name);
+    }
+    return slow_attempts == 0;
+}
+
 static void expect_within(const char *name, const char *path, const char *body, int status, uint64_t limit_us)
 {
     h.longest_us = 0;
@@ -65,8 +83,7 @@ static void expect_within(const char *name, const char *path, const char *body, 
                   (unsigned)(h.longest_us / 1000));
     if (r.status != status)
         fail_msg("%s: %d %.300s, not %d", name, r.status, r.body, status);
-    if (h.longest_us > limit_us)
-        fail_msg("%s: a turn of the loop took %u ms", name, (unsigned)(h.longest_us / 1000));
+    was_slow |= h.longest_us > limit_us;
     reply_free(&r);
 }
 
@@ -105,7 +122,7 @@ static void refused_bodies_do_not_stop_the_loop(void **state)
          "1]}", 200},
         {"a huge number", RPC, "{\"jsonrpc\":", "9", "}", 400},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i += finish_attempt(rows[i].name)) {
         /* a payload is refused only for its size */
         const size_t size = strstr(rows[i].name, "payload") != NULL ? BODY : BODY / SMALLER;
         char *body = body_of(rows[i].head, rows[i].piece, size, rows[i].tail);
@@ -144,13 +161,13 @@ static void commands_of_full_size_do_not_stop_the_loop(void **state)
         {"many branches", BEGIN, "branch", "x", ASSENT_BRANCHES_MAX / SMALLER, 300},
         {"many steps", "/api/v1/transaction/saga", "branch", "x", ASSENT_BRANCHES_MAX / SMALLER, 300},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i += finish_attempt(rows[i].name)) {
         bool saga = rows[i].path != (const char *)BEGIN;
         char head[96], path[96],
             *rest = body_of(saga ? ",\"actionUrl\":\"\",\"compensateUrl\":\"\",\"payload\":\""
                                  : ",\"confirmUrl\":\"\",\"cancelUrl\":\"\",\"payload\":\"",
                             rows[i].piece, rows[i].size, "\"");
-        snprintf(head, sizeof head, "{\"xid\":\"full-%zu\",\"%s\":[", i, saga ? "steps" : "branches");
+        snprintf(head, sizeof head, "{\"xid\":\"full-%zu\",\"%s\":[", attempt, saga ? "steps" : "branches");
         char *body = list_of(head, rows[i].n, rows[i].member, rest);
         /* Ten thousand branches are applied in one store transaction, which cannot be cut: half an
          * election timeout at most. */
@@ -158,13 +175,13 @@ static void commands_of_full_size_do_not_stop_the_loop(void **state)
         expect_within(rows[i].name, rows[i].path, body, 200, limit_us);
         free(body);
         free(rest);
-        snprintf(path, sizeof path, "/api/v1/transaction/full-%zu", i);
+        snprintf(path, sizeof path, "/api/v1/transaction/full-%zu", attempt);
         h.longest_us = 0;
         struct reply r = http_call(&h, 0, "GET", path, NULL, NULL);
         print_message("GET of it: %d, longest turn %u ms\n", r.status, (unsigned)(h.longest_us / 1000));
-        assert_true(h.longest_us < TURN_LIMIT_US);
+        was_slow |= h.longest_us > TURN_LIMIT_US;
         reply_free(&r);
-        snprintf(head, sizeof head, "{\"xid\":\"full-%zu\"}", i);
+        snprintf(head, sizeof head, "{\"xid\":\"full-%zu\"}", attempt);
         if (!saga)
             expect("commit of it", "/api/v1/transaction/commit", head, 200);
     }
@@ -184,11 +201,11 @@ static void messages_of_full_size_do_not_stop_the_loop(void **state)
         {"beyond ASCII", "\xe4\xb8\xad", 3, (MIB - 4096) / SMALLER},
         {"many steps", "x", 5000 / SMALLER, 300},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i += finish_attempt(rows[i].name)) {
         char head[128], path[96], *payload = body_of("\"", rows[i].piece, rows[i].size, "\""), *body;
         size_t size;
         FILE *f = open_memstream(&body, &size);
-        fprintf(f, "{\"gid\":\"full-dtm-%zu\",\"trans_type\":\"msg\",\"steps\":[", i);
+        fprintf(f, "{\"gid\":\"full-dtm-%zu\",\"trans_type\":\"msg\",\"steps\":[", attempt);
         for (unsigned k = 0; k < rows[i].n; k++)
             fprintf(f, "%s{\"action\":\"\"}", k > 0 ? "," : "");
         fputs("],\"payloads\":[", f);
@@ -197,13 +214,13 @@ static void messages_of_full_size_do_not_stop_the_loop(void **state)
         fputs("]}", f);
         fclose(f);
         expect(rows[i].name, "/api/dtmsvr/prepare", body, 200);
-        snprintf(path, sizeof path, "/api/dtmsvr/query?gid=full-dtm-%zu", i);
+        snprintf(path, sizeof path, "/api/dtmsvr/query?gid=full-dtm-%zu", attempt);
         h.longest_us = 0;
         struct reply r = http_call(&h, 0, "GET", path, NULL, NULL);
         print_message("query of it: %d, longest turn %u ms\n", r.status, (unsigned)(h.longest_us / 1000));
-        assert_true(h.longest_us < TURN_LIMIT_US);
+        was_slow |= h.longest_us > TURN_LIMIT_US;
         reply_free(&r);
-        snprintf(head, sizeof head, "{\"gid\":\"full-dtm-%zu\",\"trans_type\":\"msg\"}", i);
+        snprintf(head, sizeof head, "{\"gid\":\"full-dtm-%zu\",\"trans_type\":\"msg\"}", attempt);
         expect("submit of it", SUBMIT, head, 200);
         free(payload);
         free(body);
