@@ -179,7 +179,7 @@ static void commands_of_full_size_do_not_stop_the_loop(void **state)
         h.longest_us = 0;
         struct reply r = http_call(&h, 0, "GET", path, NULL, NULL);
         print_message("GET of it: %d, longest turn %u ms\n", r.status, (unsigned)(h.longest_us / 1000));
-        was_slow |= h.longest_us > TURN_LIMIT_US;
+        was_slow |= h.longest_us >= TURN_LIMIT_US;
         reply_free(&r);
         snprintf(head, sizeof head, "{\"xid\":\"full-%zu\"}", attempt);
         if (!saga)
@@ -218,7 +218,7 @@ static void messages_of_full_size_do_not_stop_the_loop(void **state)
         h.longest_us = 0;
         struct reply r = http_call(&h, 0, "GET", path, NULL, NULL);
         print_message("query of it: %d, longest turn %u ms\n", r.status, (unsigned)(h.longest_us / 1000));
-        was_slow |= h.longest_us > TURN_LIMIT_US;
+        was_slow |= h.longest_us >= TURN_LIMIT_US;
         reply_free(&r);
         snprintf(head, sizeof head, "{\"gid\":\"full-dtm-%zu\",\"trans_type\":\"msg\"}", attempt);
         expect("submit of it", SUBMIT, head, 200);
