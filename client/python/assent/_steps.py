@@ -22,7 +22,7 @@ from ._call import Call, Request, parse_call, read_headers, verify_signature
 from ._database import GUARD_TABLE, check_table_name
 from ._declaration import MARK, RESULT, Declaration, Function, check_name
 from ._errors import Error, Refused
-from ._guarded_block import REFUSALS, GuardedBlock, run_transaction
+from ._guarded_block import REFUSALS, GuardedBlock, run_alone, run_transaction
 from ._local import Local, is_connector, open_local
 from ._lock_waits import HELD_FOR_STEP, watch_step
 from ._missed_rows import MissedRows
@@ -385,20 +385,18 @@ class Steps:
                 has_table = not is_missing_table(error)
                 if not may_create or (has_table and not isinstance(error, MissingIdentity)):
                     raise
-            async with run_transaction(local := await open_local(handle)):
-                local.runs_hooks = False
+            async with run_alone(handle) as database:
                 if not has_table:
-                    await local.database.create_guard_table(self._table)
-                await create_identity(local.database, self._table)
+                    await database.create_guard_table(self._table)
+                await create_identity(database, self._table)
 
     async def _flag_failed_hook(self, handle: object, call: Call) -> None:
         """A repetition would find the callback done, and would not run its hooks."""
         log.error(
             "a hook of branch %r of %r has failed after the commit, so the branch is unfinished", call.branch, call.xid
         )
-        async with run_transaction(local := await open_local(handle)):
-            local.runs_hooks = False
-            await Rows(local.database, self._table, make_plain(call)).mark_unfinished()
+        async with run_alone(handle) as database:
+            await Rows(database, self._table, make_plain(call)).mark_unfinished()
 
     @contextlib.asynccontextmanager
     async def _run_step(
