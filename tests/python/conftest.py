@@ -7,7 +7,7 @@ import servers
 from processes import until
 
 import assent
-from assent import _scope, _unseen_writes
+from assent import _handler_scope, _unseen_writes
 
 
 @pytest.fixture(autouse=True)
@@ -15,7 +15,7 @@ def forget_outside_tables():
     """Each test stands for another program."""
     _unseen_writes.outside_tables.clear()
     _unseen_writes.expiries.clear()
-    _scope.get_view.cache_clear()
+    _handler_scope.get_view.cache_clear()
 
 
 @pytest.fixture(scope="session")

@@ -14,7 +14,8 @@ import psycopg
 import pymysql
 
 import assent
-from assent._database import MySql, Psycopg
+from assent._mysql import MySql
+from assent._postgresql import Psycopg
 from assent._transport import Transport
 
 

@@ -17,7 +17,7 @@ from stacks import enter, resolve
 from test_guard import make_request
 
 import assent
-from assent import _database, _deadlines
+from assent import _database, _deadlines, _drivers, _mysql, _postgresql, _sqlite
 
 POINTS_MAX = 300
 
@@ -66,7 +66,7 @@ class Interrupter:
             if self.is_async:
                 await asyncio.create_task(run_cancellably())
             else:
-                for kind in _database.Psycopg, _database.Psycopg2, _database.MySql, _database.Sqlite:
+                for kind in _postgresql.Psycopg, _postgresql.Psycopg2, _mysql.MySql, _sqlite.Sqlite:
                     for name in {"_fetch", "_start", "_end"} & set(vars(kind)):
                         patch.setattr(kind, name, follow_with_alarm(vars(kind)[name]))
                 await coroutine
@@ -75,7 +75,7 @@ class Interrupter:
 
 async def reopen_if_closed(layer):
     """As a pool does.  A framework replaces its connection by itself."""
-    if type(layer) is stacks.Driver and _database.wrap_connection(layer.handle).is_closed():
+    if type(layer) is stacks.Driver and _drivers.wrap_connection(layer.handle).is_closed():
         await layer.close()
         await layer.open()
     elif isinstance(layer, stacks.Connection):

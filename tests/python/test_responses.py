@@ -36,7 +36,7 @@ import assent
 import assent.django
 import assent.fastapi
 import assent.flask
-from assent import _guarded_block, _held_blocks, _scope
+from assent import _guarded_block, _handler_scope, _held_blocks
 from assent._blocking import run
 
 
@@ -445,7 +445,7 @@ def test_a_write_around_the_handler_is_reported(framework, sqlite, monkeypatch, 
     engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
     app, places = LAYERS[framework](serve, visit, monkeypatch)
     for chosen in places:
-        _scope.get_view.cache_clear()
+        _handler_scope.get_view.cache_clear()
         follows_response = chosen in ("task", "after yield", "request_finished")  # a refusal would lose the write
         # The third row reveals the guard's setting.
         for strict, context, report, is_stored in [

@@ -38,7 +38,7 @@ import assent
 import assent.django
 import assent.fastapi
 import assent.testing
-from assent import _database, _lock_waits, _transaction
+from assent import _lock_waits, _postgresql, _transaction
 from assent._blocking import run
 
 KINDS = ["fastapi-psycopg-postgresql", "fastapi-asyncpg-postgresql", "fastapi-pymysql-mariadb", "fastapi-aiomysql-mariadb",
@@ -926,7 +926,7 @@ def test_a_view_that_holds_the_row_of_its_confirm_leaves_it_to_the_cluster(shop,
             DjangoAccount.objects.using("steps").select_for_update().get(id=shop.account)
 
     monkeypatch.setattr(_transaction, "CALLBACK_SECONDS", 0)
-    monkeypatch.setattr(_database, "GRACE_SECONDS", 0.5)
+    monkeypatch.setattr(_postgresql, "GRACE_SECONDS", 0.5)
     blocks = []
     assert shop.send(order).status_code == 200
     shop.check(blocks[0], "COMMITTED", 111)

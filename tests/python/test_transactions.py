@@ -237,7 +237,7 @@ def test_at_covers_every_write_of_the_local_transaction(client, bank, monkeypatc
 
     # PostgreSQL refuses its commit, which follows that of MariaDB.
     postgresql.run("create table stray (n int)")
-    monkeypatch.setattr(assent._database.MySql, "check_at", check_and_write)
+    monkeypatch.setattr(assent._mysql.MySql, "check_at", check_and_write)
     with pytest.raises(psycopg.Error, match="stray"), client.transaction("AT") as tx:
         tx.join(mariadb.name, connection)
         execute(connection, "update account set balance = balance + 1")

@@ -18,19 +18,11 @@ from ._client import AsyncClient, Client
 from ._error_responses import watch_request
 from ._errors import Refused
 from ._handler import FinalResponse
+from ._handler_scope import get_handler_scope, watch_asgi_call
 from ._joined import JoinedRequest, Stack, record_exception
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, Key, RequiredPaths, read_keys
 from ._scope import Scope as RequestScope
-from ._scope import (
-    Strict,
-    Surroundings,
-    check_strict,
-    current,
-    enter_scope,
-    get_handler_scope,
-    install_hooks,
-    watch_asgi_call,
-)
+from ._scope import Strict, Surroundings, check_strict, current, enter_scope, install_hooks
 from ._steps import BODY_BYTES_MAX, PATH, Steps
 from ._unseen_writes import Policy, check_policy
 

@@ -14,14 +14,17 @@ from typing import Any, Literal, NamedTuple, Self
 from ._blocking import BlockingContext, make_blocking, make_blocking_context, shield
 from ._call import Call
 from ._database import GUARD_TABLE, check_table_name
+from ._enclosing import watch_submission
 from ._errors import Error, OutcomeUnknown
+from ._global_block import run_global
 from ._guarded_block import query_outcome, run_guarded
 from ._json import decode, encode, name_fields
 from ._local import is_connector, open_local
-from ._scope import install_early_hooks, warn_once, watch_submission
+from ._requests import begin_new, check_urls, report
+from ._scope import install_early_hooks, warn_once
 from ._single_use import SingleUse, make_context
 from ._state import State, await_end, fetch_state, limit_wait_ms, parse_state
-from ._transaction import AsyncTransaction, Mode, Transaction, begin_new, check_urls, report, run_global
+from ._transaction import AsyncTransaction, Mode, Transaction
 from ._transport import Token, Trace, Transport, quote
 
 CONTRADICTED = (

@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING, Any, Self
 from ._blocking import sleep
 from ._call import Call
 from ._errors import Error
-from ._transaction import BaseTransaction, Role, begin_new, report
+from ._requests import begin_new, report
+from ._transaction import BaseTransaction, Role
 from ._transport import Transport
 
 if TYPE_CHECKING:

@@ -10,8 +10,9 @@ from django.db import connections, transaction
 from django.db.backends.signals import connection_created
 
 from ._blocking import is_blocking
-from ._database import ENDED, NO_ROLLBACK, DiscardOnInterruption, wrap_connection
+from ._database import ENDED, NO_ROLLBACK, DiscardOnInterruption
 from ._django_hooks import Usage, blocks, commit_held_blocks, create_server, identify_database, stop_watching
+from ._drivers import wrap_connection
 from ._errors import Error, wrap_hook_errors
 from ._foreign import query
 from ._local import Local

@@ -25,6 +25,7 @@ from django.db.utils import ConnectionRouter
 from django.http.response import HttpResponseBase
 
 from ._blocking import is_blocking, run
+from ._enclosing import Enclosing
 from ._error_responses import current_outcome
 from ._errors import Error
 from ._foreign import SERVERS, Server, Watch, has_written, is_insert, query
@@ -34,7 +35,7 @@ from ._local import check_other_connection, enlisted, finish_results, follow_sta
 from ._local_settings import LocalSettings
 from ._missed_rows import forget_transaction
 from ._savepoints import Effect, Span, find_scope, record_effect
-from ._scope import Enclosing, current, find_watching_scope, warn_once
+from ._scope import current, find_watching_scope, warn_once
 
 WATCH = "_assent_watch"
 ROLLBACK_CHECKS = "_assent_rollback_checks"

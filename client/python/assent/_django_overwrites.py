@@ -12,9 +12,10 @@ from django.db.models import Model, QuerySet
 from django.db.models.signals import pre_save
 
 from ._call_sites import early_loads
+from ._handler_scope import HandlerScope
 from ._local import find_overwrites
 from ._overwrites import ROWS_MAX, RowKey, is_comparable
-from ._scope import Block, HandlerScope, current, warn_once
+from ._scope import Block, current, warn_once
 
 REUSED = (
     "a block changes and saves a {} that still has its changes of a block that has rolled back: load it in the block"

@@ -11,9 +11,9 @@ from collections.abc import Callable
 from typing import Any
 
 from ._call_sites import check_consumer_write, consumers
-from ._database import Psycopg2
 from ._foreign import has_written
 from ._local import Local, enlisted
+from ._postgresql import Psycopg2
 from ._scope import REMEDY, Block, Scope, current, is_incidental, skipped_delivery, warn_once
 from ._sql_text import has_writing_clause, read_start
 from ._unseen_writes import WRITE

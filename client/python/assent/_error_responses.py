@@ -11,7 +11,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from ._errors import Refused
-from ._scope import current, get_handler_scope, warn_once
+from ._handler_scope import get_handler_scope
+from ._scope import current, warn_once
 
 KEY = "assent.outcome"  # in a WSGI environment
 ONGOING = 425

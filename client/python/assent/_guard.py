@@ -15,9 +15,10 @@ from ._error_responses import OF_DELIVERY, find_outcome
 from ._errors import Error, Refused
 from ._guarded_block import REFUSALS, GuardedBlock, record_contradiction, run_transaction
 from ._handler import current_handler, is_left_by_return
+from ._handler_scope import HandlerScope, get_handler_scope
 from ._local import Local, is_connector, open_local
 from ._rows import FIRST_STATES, TRIED
-from ._scope import HandlerScope, Strict, check_strict, current, get_handler_scope, warn_once, warn_or_refuse
+from ._scope import Strict, check_strict, current, warn_once, warn_or_refuse
 from ._single_use import make_context
 
 Headers = Mapping[str, object] | Iterable[tuple[str, object]] | None

@@ -9,25 +9,16 @@ from ._blocking import is_blocking, shield
 from ._call import Call, make_scoped_key
 from ._call_sites import early_loads
 from ._database import ENDED, Database
+from ._enclosing import check_inner_block
 from ._errors import Error, Refused
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, classify_exception, is_left_by_return
+from ._handler_scope import HandlerScope
 from ._held_blocks import announce_hold, await_held_blocks
 from ._local import Local, open_local
 from ._overwrites import LOST_IN_BLOCK, Overwrites, RepeatableOverwrites
 from ._rows import FIRST_STATES, TRIED, Rows
 from ._savepoints import Markers, NoWrite, check_losses, explain_no_write, has_only_counted_writes, has_work
-from ._scope import (
-    Block,
-    HandlerScope,
-    Scope,
-    Strict,
-    check_inner_block,
-    current,
-    get_transaction,
-    log,
-    warn_once,
-    warn_or_refuse,
-)
+from ._scope import Block, Scope, Strict, current, get_transaction, log, warn_once, warn_or_refuse
 from ._step_databases import is_missing_table
 from ._unseen_writes import Tables, list_views
 

@@ -23,7 +23,8 @@ from typing import Any, Literal, NamedTuple
 
 from ._blocking import is_blocking, run
 from ._error_responses import read_status
-from ._scope import Block, View, current, enter_scope, find_handler_scope, log, warn_once, watch_call
+from ._handler_scope import View, find_handler_scope, watch_call
+from ._scope import Block, current, enter_scope, log, warn_once
 
 Result = Literal["SUCCESS", "ONGOING", "FAILURE", "ERROR"]  # after the last, the coordinator repeats the call
 # Returns the status and the body of a handler's result.  The body is bytes, or a value that is sent as JSON.

@@ -18,6 +18,7 @@ from ._cluster import IDENTITY_HEADER
 from ._database import GUARD_TABLE
 from ._deferred import DeferredTransaction
 from ._errors import Error, OutcomeUnknown, Refused
+from ._global_block import run_global
 from ._handler import UnsuccessfulResponse, classify_exception
 from ._lock_waits import LockWatch
 from ._overwrites import LOST_IN_REQUEST, Overwrites
@@ -34,7 +35,7 @@ from ._propagation import (
 )
 from ._savepoints import has_work
 from ._scope import Scope, Strict, current, log, warn_once
-from ._transaction import AsyncTransaction, BaseTransaction, Transaction, run_global
+from ._transaction import AsyncTransaction, BaseTransaction, Transaction
 from ._transport import quote
 from ._unseen_writes import SEVERAL, TABLES_HEADER, Policy, list_views
 

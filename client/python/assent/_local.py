@@ -16,16 +16,18 @@ from typing import Any
 from ._blocking import is_in_event_loop, resolve, shield
 from ._call import Call
 from ._call_sites import check_consumer_write
-from ._database import ENDED, Database, is_connection, list_classes, wrap_connection
+from ._database import ENDED, Database, list_classes
+from ._drivers import is_connection, wrap_connection
 from ._errors import Error
 from ._foreign import read_error_code
 from ._handler import current_handler
+from ._handler_scope import get_handler_scope
 from ._late_tasks import watch_connection
 from ._local_settings import LocalSettings
 from ._missed_rows import COMMITTING, MissedRows, note_outside_result
 from ._overwrites import Overwrites
 from ._savepoints import Effect, Markers, find_scope, follow_savepoints, parse_savepoints
-from ._scope import Block, current, get_handler_scope, is_incidental, warn_once
+from ._scope import Block, current, is_incidental, warn_once
 from ._sql_text import calls_routine, has_writing_clause, read_start
 from ._unseen_writes import WRITE, TableUsage, check_outside_rows
 

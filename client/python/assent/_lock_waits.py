@@ -19,9 +19,10 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from ._blocking import is_blocking, run
-from ._database import Database, PostgreSql
+from ._database import Database
 from ._foreign import query, read_error_code
 from ._local import Local
+from ._postgresql import PostgreSql
 from ._scope import Scope, current, log, outside
 from ._transport import Transport, quote
 

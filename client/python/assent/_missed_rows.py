@@ -6,8 +6,9 @@ import re
 import sys
 from typing import Any
 
-from ._database import DUPLICATE_ERRORS, FAILED_IN_BULK, MAY_INSERT_IN_BULK, list_classes
+from ._database import list_classes
 from ._foreign import query, read_error_code
+from ._mysql import DUPLICATE_ERRORS, FAILED_IN_BULK, MAY_INSERT_IN_BULK
 from ._scope import warn_once
 from ._sql_text import read_start
 from ._unseen_writes import INCREMENT, WRITE

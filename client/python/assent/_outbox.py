@@ -19,14 +19,17 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from ._blocking import is_blocking, make_blocking, run
 from ._call import Call
-from ._database import Database, MySql, PostgreSql, list_classes
+from ._database import Database, list_classes
+from ._enclosing import check_sent_messages
 from ._errors import Error, OutcomeUnknown
 from ._local import enlisted
 from ._missed_rows import MissedRows, get_outside_transaction
+from ._mysql import MySql
 from ._outbox_message import Message, create_message
 from ._outbox_prepared import Prepared, Preparer, requeue_all, submit_all
 from ._outbox_table import Denied, Sender, Table, read_table, stamp_rows
-from ._scope import check_sent_messages, current, install_framework_hooks, log, warn_once
+from ._postgresql import PostgreSql
+from ._scope import current, install_framework_hooks, log, warn_once
 from ._transport import quote
 
 if TYPE_CHECKING:

@@ -11,11 +11,11 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ._blocking import shield
-from ._database import PostgreSql
 from ._errors import Error, OutcomeUnknown
 from ._outbox_table import MYSQL_LOCATION, POSTGRESQL_LOCATION, Sender, find_error_number
+from ._postgresql import PostgreSql
+from ._requests import REPORT_SECONDS, post_undecided
 from ._scope import log
-from ._transaction import REPORT_SECONDS, post_undecided
 from ._transport import Transport, quote
 
 ER_NEWER_THAN_SNAPSHOT = 1412

@@ -16,7 +16,8 @@ from sqlalchemy import Connection, CursorResult, Engine, TextClause, event, exc,
 from sqlalchemy.orm import Session, SessionTransaction
 
 from ._blocking import is_blocking, is_in_event_loop, run
-from ._database import list_classes, wrap_connection
+from ._database import list_classes
+from ._drivers import wrap_connection
 from ._errors import Error
 from ._local import enlisted
 from ._outbox import Pending

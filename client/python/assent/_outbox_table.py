@@ -7,8 +7,9 @@ from typing import Any, NamedTuple, Protocol
 
 from . import _json
 from ._call import Call
-from ._database import Database, PostgreSql
+from ._database import Database
 from ._outbox_message import Message
+from ._postgresql import PostgreSql
 
 # As in node/databases/identify.c.
 POSTGRESQL_LOCATION = (

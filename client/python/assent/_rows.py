@@ -4,8 +4,9 @@ import secrets
 from typing import NamedTuple
 
 from ._call import Call, make_scoped_key, parse_begin_token
-from ._database import Database, PostgreSql
+from ._database import Database
 from ._errors import Error
+from ._postgresql import PostgreSql
 
 TRIED, CONFIRMED, CANCELLED, TOMBSTONE, SHARED, UNBOUND, RETRIABLE = range(1, 8)
 # A negative state is that of work which has begun and not finished.  Only a commit inside the block stores one.

@@ -15,24 +15,21 @@ Tasks inherit the scope.  They and the threads stay watched after the block if i
 import collections
 import contextlib
 import contextvars
-import dataclasses
 import functools
 import importlib
 import logging
 import sys
 import threading
 import traceback
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, ClassVar, Literal, NamedTuple
+from typing import TYPE_CHECKING, Literal
 
-from ._blocking import is_blocking
 from ._errors import Error
 
 if TYPE_CHECKING:
     from ._call import Call
     from ._database import Database
-    from ._overwrites import RowKey
     from ._savepoints import Effect, Markers, Span
     from ._transaction import BaseTransaction
     from ._unseen_writes import Tables
@@ -123,6 +120,7 @@ class Scope:
     is_open = True
     is_deliberate = False  # it is that of `outside()`
     is_independent = False  # the same with independent=True
+    is_of_handler = False  # it surrounds a guarded block, which has a strict setting of its own
     has_strict_setting = False  # a joined request is strict without it, except for what may be deliberate
     exception = ""  # that has left the handler of a joined request
     abandoned: Sequence[object] = ()  # the connections and sessions of a block that has failed
@@ -139,7 +137,7 @@ class Scope:
         self.step_databases: tuple[Database, ...] = outer.step_databases if outer else ()  # of the running steps
         self.tables: Tables | None = outer.tables if outer else None
         self._enclosing: Block | None = outer.block if outer else None
-        self.refuses_all: bool = outer is not None and outer.refuses_all and not isinstance(outer, HandlerScope)
+        self.refuses_all: bool = outer is not None and outer.refuses_all and not outer.is_of_handler
         self.failure = ""  # why the block cannot commit
         self.explanation = ""  # of an error that the application has got
         self._callbacks: dict[object, tuple[int, Callable[[], None]]] = {}
@@ -422,154 +420,6 @@ class Surroundings(Scope):
         warn_once(self._message.format(name))
 
 
-@dataclasses.dataclass
-class View:
-    """What the earlier calls of a handler or path have revealed."""
-
-    refuses_all: bool = False  # the setting of its guard
-    checked_calls: int = 20  # that remain
-    has_block: bool = False
-
-
-@functools.lru_cache(maxsize=1000)
-def get_view(path: object) -> View:
-    return View(checked_calls=0)  # a path may contain an id
-
-
-class HandlerScope(Scope):
-    """Of all that runs for a participant's call before and after its guarded block, from the outermost middleware on.
-
-    The drivers' row counts reveal most writes.  Asking the server, which also knows those of functions, costs
-    statements, so only strict="all" does that after a handler's first calls.
-    """
-
-    MESSAGE = (
-        "a handler, or its middleware, dependency or background task, writes to {} before or after its guarded block, "
-        f"so that write survives a refusal, and repeated and empty calls make it too: write in the block, {REMEDY}"
-    )
-    REPEATED = (
-        "a repeated call has written to {} without a guard, so its work may be applied twice: enter the guard, or "
-        "write in assent.outside() if the handler recognizes repetitions in another way"
-    )
-    INTERCEPTED = (
-        "a middleware reports success for a call that has reached neither its handler nor the guard, so its work "
-        "counts as done: let requests with Assent-Op pass caches and duplicate filters, or respond with an error"
-    )
-    is_open = False  # except in `watch_call()`
-    is_repeated = is_try = has_handler = False
-    # One has written without the guard.  Only a guarded cancel shows that this is a mistake.
-    has_unguarded_try: ClassVar[bool] = False
-
-    def __init__(self, outer: Scope | None) -> None:
-        super().__init__(outer)
-        self.refuses_all = False
-        self._views: list[View] = []
-        self._has_block = False  # a handler without one may be idempotent in another way
-        self._early_write = ""
-        self._asks_server = False
-        self.loaded: dict[tuple[object, RowKey], dict[str, object]] = {}  # by alias too; see `Overwrites.loaded`
-
-    def add_view(self, view: View) -> None:
-        self._views.append(view)
-        self._asks_server, view.checked_calls = view.checked_calls > 0, max(0, view.checked_calls - 1)
-        self.is_strict = self.refuses_all = self.refuses_all or view.refuses_all
-
-    def note_block(self, refuses_all: bool) -> None:
-        """An earlier write has committed.  Refusing the call helps only if its repetition cannot write again."""
-        self.is_strict = self.refuses_all = refuses_all
-        self._has_block = True
-        for view in self._views:
-            view.refuses_all, view.has_block = refuses_all, True
-        if self._early_write:
-            warn_or_refuse(self if self._views else None, self.MESSAGE.format(self._early_write))
-
-    def check_status(self, status: int) -> None:
-        """The response is leaving the framework.  The guard must be known to serve its path."""
-        is_done = 200 <= status < 300 and status != 202
-        if is_done and not (self.has_handler or self._has_block) and any(view.has_block for view in self._views):
-            warn_once(self.INTERCEPTED)
-
-    def note_response(self) -> None:
-        """The response has been sent.  A refusal would now lose the write, and the call would still count as done."""
-        self._asks_server |= self.refuses_all
-        self.is_strict = self.refuses_all = False
-
-    def is_watching(self) -> bool:
-        return self.is_open and (self.refuses_all or self._asks_server)
-
-    def check_write(self, name: str) -> None:
-        if self.refuses_all:
-            warn_or_refuse(self, self.MESSAGE.format(name))
-
-    def record_write(self, name: str) -> None:
-        self.loaded.clear()  # or the handler's own change would fail every repetition
-        if self._has_block:
-            warn_once(self.MESSAGE.format(name))
-        else:
-            self._early_write = name
-
-    def close(self) -> None:
-        super().close()
-        if self._early_write and not self._has_block:
-            HandlerScope.has_unguarded_try |= self.is_try
-            if self.is_repeated:
-                warn_once(self.REPEATED.format(self._early_write))
-
-
-def get_handler_scope() -> HandlerScope | None:
-    scope = current.get()
-    return scope if isinstance(scope, HandlerScope) and scope.is_open else None
-
-
-def find_handler_scope(view: View | None) -> HandlerScope | None:
-    """That of the running call, or a new one.  None within a block or `outside()`."""
-    if (scope := get_handler_scope()) is None:
-        if (outer := current.get()) is not None and (type(outer) not in (Scope, HandlerScope) or outer.is_deliberate):
-            return None
-        with contextlib.suppress(ImportError):  # a block reports an unsupported version
-            install_framework_hooks()
-        scope = HandlerScope(outer)
-    if view is not None:
-        scope.add_view(view)
-    return scope
-
-
-@contextlib.contextmanager
-def watch_call(scope: HandlerScope | None) -> Iterator[None]:
-    """Each layer of a framework enters the scope, possibly in a thread of its own.  The outermost closes it."""
-    if scope is None:
-        yield
-        return
-    previous, was_open, scope.is_open = current.get(), scope.is_open, True
-    current.set(scope)
-    try:
-        yield
-    finally:
-        current.set(previous)
-        if was_open:
-            scope._run_callbacks()
-        else:
-            scope.close()
-
-
-def watch_route(path: object, get_header: Callable[[str], object]) -> contextlib.AbstractContextManager[None]:
-    """`get_header` takes the part of a name that follows "assent-"."""
-    if (op := get_header("op")) is None or get_header("transaction") is not None:
-        return watch_call(None)
-    if (scope := find_handler_scope(get_view(path))) is not None:
-        scope.is_repeated, scope.is_try = get_header("attempt") not in (None, "0", b"0"), op in ("try", b"try")
-    return watch_call(scope)
-
-
-def watch_wsgi_call(environ: Mapping[str, object]) -> contextlib.AbstractContextManager[None]:
-    return watch_route(environ.get("PATH_INFO"), lambda name: environ.get(f"HTTP_ASSENT_{name.upper()}"))
-
-
-def watch_asgi_call(request: Mapping[str, Any]) -> contextlib.AbstractContextManager[None]:
-    headers = dict(request["headers"])
-    return watch_route(request["path"], lambda name: headers.get(f"assent-{name}".encode()))
-
-
 class Background(Scope):
     """Of other threads without a request.  One may work for a joined request or a step, as through a queue."""
 
@@ -623,63 +473,6 @@ def find_watching_scope(source: object, name: Callable[[], str]) -> Scope | None
 def is_incidental() -> bool:
     modules = (frame.f_globals.get("__name__") for frame, _ in traceback.walk_stack(sys._getframe()))
     return not INCIDENTAL_MODULES.isdisjoint(modules)
-
-
-def check_inner_block(name: str) -> Callable[[], None]:
-    """A block that commits by itself is a write outside the enclosing one.  Call the result after its commit."""
-    if (scope := current.get()) is None or isinstance(scope, HandlerScope) or not scope.is_watching():
-        return lambda: None
-    scope.check_write(name)
-    return functools.partial(scope.record_write, name)
-
-
-def watch_submission() -> None:
-    """A saga, TCC or message has been submitted, and does not share the outcome of the work around it."""
-    message = (
-        "a saga, tcc() or message() stays although the block or atomic() that submitted it rolls back, or may do so: "
-        "use steps or the outbox, pass parent=, or submit it in assent.outside()"
-    )
-    if isinstance(scope := current.get(), Block):
-        scope.final_checks[message] = lambda: warn_once(message) if scope.has_failed or scope.is_joined else None
-    elif "django.db" in sys.modules and is_blocking.get() and not (scope and scope.is_deliberate):
-        with contextlib.suppress(ImportError):  # sagas do not need a supported version
-            install_hooks("._django_hooks").watch_enclosing_atomics(message)
-
-
-class Enclosing(NamedTuple):
-    """A local transaction of the caller, whose writes commit later or never."""
-
-    name: str
-    remedy: str
-    is_certain: bool
-
-
-def list_enclosing(modules: Sequence[ModuleType], own: object = None) -> list[Enclosing]:
-    if isinstance(scope := current.get(), Block) or (scope is not None and scope.is_deliberate):
-        return []
-    return [found for module in modules for found in module.list_enclosing(own)]
-
-
-def check_enclosing_transactions(is_strict: bool) -> None:
-    """A transaction() is about to begin."""
-    for name, remedy, is_certain in list_enclosing(install_framework_hooks()):
-        message = (
-            f"a transaction() begins inside {name}, whose writes do not share its outcome: {remedy} and join that "
-            "database, or begin the block in assent.outside()"
-        )
-        if is_strict and is_certain:
-            raise Error("CONFLICT", message)
-        warn_once(message)
-
-
-def check_sent_messages(hooks: str, own: object) -> None:
-    """The local transaction `own` is about to commit messages.  `hooks` names the module of its framework."""
-    with contextlib.suppress(Exception):  # another connection is broken, or the hooks have not been installed
-        for found in list_enclosing([sys.modules[f"{__package__}{hooks}"]], own):
-            warn_once(
-                f"a message commits inside {found.name}, and is delivered even if that rolls back: send it in the "
-                "transaction of those writes, or commit it in assent.outside()"
-            )
 
 
 def check_abandoned(find_handle: Callable[[], object]) -> None:

@@ -13,11 +13,13 @@ from sqlalchemy import Connection, RootTransaction, event, exc, util
 from sqlalchemy.orm import Session, SessionTransaction
 
 from ._blocking import is_blocking, run, shield
-from ._database import ENDED, NO_COMMIT, Asyncpg, list_classes, wrap_connection
+from ._database import ENDED, NO_COMMIT, list_classes
+from ._drivers import wrap_connection
 from ._errors import Error, wrap_hook_errors
 from ._handler import current_handler
 from ._local import HAS_TRANSACTION, Local
 from ._overwrites import Overwrites
+from ._postgresql import Asyncpg
 from ._scope import check_abandoned, warn_once
 from ._sqlalchemy_hooks import create_server, identify_database
 from ._sqlalchemy_internals import (

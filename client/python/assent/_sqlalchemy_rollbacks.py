@@ -14,12 +14,13 @@ from sqlalchemy.engine import ExceptionContext
 from sqlalchemy.orm import Mapper, Session, SessionTransaction, SessionTransactionOrigin
 
 from . import _sqlalchemy_overwrites  # noqa: F401  (for its listeners)
+from ._enclosing import Enclosing
 from ._foreign import has_written, is_insert
 from ._handler import identify_caller
 from ._local import check_other_connection, enlisted, find_markers, finish_results, follow_statement
 from ._missed_rows import ENDED_BY_DRIVER, forget_transaction, get_outside_transaction, transactions
 from ._savepoints import Effect, Span, find_scope, record_effect
-from ._scope import Block, Enclosing, Scope, current, warn_once
+from ._scope import Block, Scope, current, warn_once
 from ._sql_text import read_start
 from ._sqlalchemy_hooks import (
     create_server,

@@ -21,8 +21,10 @@ from ._blocking import BlockingContext, call_application
 from ._call import Call, Request, parse_call, read_headers, verify_signature
 from ._database import GUARD_TABLE, check_table_name
 from ._declaration import MARK, RESULT, Declaration, Function, check_name
+from ._enclosing import check_inner_block
 from ._errors import Error, Refused
 from ._guarded_block import REFUSALS, GuardedBlock, run_alone, run_transaction
+from ._handler_scope import get_handler_scope
 from ._local import Local, is_connector, open_local
 from ._lock_waits import HELD_FOR_STEP, watch_step
 from ._missed_rows import MissedRows
@@ -35,10 +37,8 @@ from ._scope import (
     Spawned,
     StepScope,
     Strict,
-    check_inner_block,
     current,
     enter_scope,
-    get_handler_scope,
     get_transaction,
     log,
     warn_once,

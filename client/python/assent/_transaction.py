@@ -10,38 +10,29 @@ A branch is registered before its work begins, so the cluster knows every branch
 """
 
 import contextlib
-import contextvars
 import secrets
-import sys
-import threading
 import time
-from collections.abc import AsyncIterator, Callable, Mapping
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self, TypeVar
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self
 
-from . import _json
 from ._blocking import is_blocking, is_in_event_loop, make_blocking, run, shield, sleep
 from ._call import Call, format_headers
 from ._commit_order import CommitOrder
-from ._database import MISSING_TABLE, NO_COMMIT, Database
-from ._error_responses import RAISED_SUCCESS, find_outcome, read_status
-from ._errors import AlreadyCommitted, Error, OutcomeUnknown
+from ._database import MISSING_TABLE, Database
+from ._errors import Error, OutcomeUnknown
 from ._foreign import read_error_code
 from ._handler import current_handler
 from ._local import Local, is_connector, open_local
 from ._lock_waits import branch_owners
 from ._psycopg_hooks import check_hidden_cursors
+from ._requests import COMMITTED, begin_new, check_urls, post_undecided, report, report_heuristic
 from ._resource import check_access, check_kind
 from ._rows import Rows
 from ._savepoints import Markers, check_losses, has_work, record_call
 from ._scope import (
-    SERVICES,
     Block,
     Strict,
     Surroundings,
-    background,
-    check_enclosing_transactions,
-    check_inner_block,
-    check_strict,
     current,
     is_new_call_stack,
     log,
@@ -64,20 +55,12 @@ EARLY_READ = (
     "lock() follows a read at {}, whose snapshot hides what the lock's previous holder commits: take the lock first, "
     "or read with SELECT FOR UPDATE"
 )
-PARENT_WRITE = (
-    "a nested transaction() has rolled back, but what it wrote on a connection of its parent commits: put a savepoint "
-    "around it, or let its error leave the parent"
-)
 # The leader commits the branches that the application has not reported within this time after the decision.
 FINISH_MS = 500
-# The limit for a request whose failure changes no outcome.
-REPORT_SECONDS = 3.0
 # How long after its deadline a joined request's hooks wait for the outcome.
 HOOK_WAIT_SECONDS = 120.0
 # How long a block's own callback may wait for a lock, which the caller may be holding.
 CALLBACK_SECONDS = 2.0
-COMMITTED = ("COMMITTING", "COMMITTED")
-REASON_CHARACTERS_MAX = 500
 ESCAPED = (
     "the application ended the local transaction at {} inside the block, and its later statements there may have "
     "been committed"
@@ -87,70 +70,6 @@ HOOKS = (
     "a nested transaction cannot run hooks, such as after_commit, because it commits after its block: send a message "
     "through the outbox instead"
 )
-UNSEEN = (
-    "a transaction() has ended in a context that did not see it, as in a synchronous dependency of FastAPI, so the "
-    "handler's requests and other connections were outside it: enter it in the handler, or in an async dependency"
-)
-
-
-async def post_undecided(transport: Transport, path: str, **fields: Any) -> dict[str, Any]:
-    """Send a request that precedes the commit.  Even if its response is lost, the transaction has not committed."""
-    try:
-        return await transport.post(path, **fields)
-    except OutcomeUnknown as unknown:
-        raise Error("UNREACHABLE", unknown.args[0]) from unknown
-
-
-def check_urls(fields: Mapping[str, Any], **urls: object) -> None:
-    """The cluster counts an operation without a URL as successful, and None is usually a missing setting."""
-    for name, url in urls.items():
-        if url is None and not fields.get("resource"):
-            raise TypeError(f'{name} is None: pass a URL, or "" for an operation that succeeds without a call')
-
-
-async def begin_new(transport: Transport, path: str, **fields: Any) -> dict[str, Any]:
-    try:
-        begun = await post_undecided(transport, path, **fields)
-    except Error as refusal:
-        if refusal.code not in ("EXISTS", "TXN_DECIDED") or not fields.get("xid"):
-            raise
-        try:
-            state = await fetch_state(transport, fields["xid"])
-        except Error as error:
-            if error.code == "TXN_NOT_FOUND":  # the refusal is about something else, such as the parent
-                raise refusal from None
-            raise OutcomeUnknown(f"{refusal}; then {error}", fields["xid"]) from error
-    else:
-        if begun["created"]:
-            return begun
-        state = parse_state(begun)
-    message = f"transaction {state.xid} exists and is {state.status} {state.outcome}".rstrip()
-    if state.outcome or state.status not in ("ACTIVE", "ROLLING_BACK", "ROLLED_BACK", *COMMITTED):
-        raise OutcomeUnknown(message, state.xid)
-    raise AlreadyCommitted(message, state.xid) if state.status in COMMITTED else Error("EXISTS", message)
-
-
-async def report(transport: Transport, path: str, wait: float = 0, if_decided: str = "", **fields: Any) -> State | None:
-    """Tell the cluster what it would also find out by a timeout.  Raise `if_decided` if it has decided otherwise."""
-    named = _json.name_fields(wait_ms=limit_wait_ms(wait), **fields)
-    try:
-        with shield():
-            return parse_state(await transport.request("POST", path, named, timeout=REPORT_SECONDS))
-    except (Error, OutcomeUnknown) as error:
-        if if_decided and getattr(error, "code", "") == "TXN_DECIDED":
-            raise OutcomeUnknown(if_decided, fields["xid"]) from error
-        log.warning("%s for %r failed, and is left to the cluster: %s", path, fields["xid"], error)
-    return None
-
-
-async def report_heuristic(transport: Transport, xid: str, reason: str, wait: float) -> State | None:
-    """Roll back, and record that work may have been committed.  None if the cluster has not accepted that."""
-    text = "".join(character if character.isprintable() else "?" for character in reason[:REASON_CHARACTERS_MAX])
-    fields = _json.name_fields(xid=xid, reason=text, outcome="HEURISTIC", wait_ms=limit_wait_ms(wait))
-    with contextlib.suppress(Error, OutcomeUnknown), shield():  # nodes before 0.4 refuse the field
-        return parse_state(await transport.request("POST", "transaction/rollback", fields, timeout=REPORT_SECONDS))
-    log.error("transaction %r is rolled back, and the cluster has not recorded that %s", xid, text)
-    return None
 
 
 class Member(NamedTuple):
@@ -549,102 +468,6 @@ class BaseTransaction:
 
     def _has_committed(self) -> bool:
         return self.state.status in COMMITTED and self.state.outcome != "HEURISTIC"
-
-
-T = TypeVar("T", bound=BaseTransaction)
-
-
-@contextlib.asynccontextmanager
-async def run_global(
-    kind: type[T],
-    transport: Transport,
-    wait: float,
-    guard_table: str,
-    fields: Mapping[str, Any],
-    *,
-    is_joined: bool = False,
-) -> AsyncIterator[T]:
-    if "branches" in fields:  # the commit vouches for every branch at a database
-        raise TypeError("a transaction takes no branches at its begin: call join() or register()")
-    fields = dict(fields)
-    is_strict = check_strict(fields.pop("strict", False))  # the only keyword that is not a field of the begin
-    scope, child = current.get(), object()
-    outer = scope.tx if scope is not None and scope.is_joined and not fields.get("parent") else None
-    if outer is not None:  # or its work would stay when the calling service rolls back
-        outer._expect_child(child, "a transaction() within the request has failed or is still open")
-        await outer._ensure_begun()
-        fields["parent"] = outer.xid
-    record_commit = None if fields.get("parent") else check_inner_block("an inner transaction() without parent=")
-    if record_commit is not None:
-        check_enclosing_transactions(bool(is_strict))
-    outcome = None if record_commit is None or (scope and scope.is_deliberate) else find_outcome()
-    role = Role(is_strict, is_joined or outer is not None, outer)
-    tx = await kind._begin(transport, fields, guard_table, role)
-    is_nested = bool(fields.get("parent"))
-    if is_nested:  # it ends only with its parent
-        wait = 0
-    else:  # the savepoints of an enclosing transaction do not cover its steps
-        tx._scope.effects, tx._scope.markers, tx._scope.savepoints = ([],), ([],), {}
-    parent = scope.tx if scope is not None and scope.tx is not None and scope.tx.xid == fields.get("parent") else None
-    earlier_writes, has_voted = parent and parent._count_writes(), False
-    try:
-        with tx._scope.delay_response(), background.watch(SERVICES):
-            try:
-                try:
-                    is_flushed = False
-                    try:
-                        with tx._scope:
-                            yield tx
-                            if current.get() is scope and not is_joined:
-                                tx._fail(UNSEEN) if is_strict else warn_once(UNSEEN)
-                            await tx._flush(is_nested)
-                        is_flushed = True
-                    finally:
-                        tx._check_escape(is_flushed)
-                    await tx._vote(is_nested)
-                except BaseException as error:
-                    await tx._roll_back(error, wait)
-                    if (read_status(error) or 500) < 400 and tx._has_work():
-                        warn_once(RAISED_SUCCESS)
-                    if parent is not None and parent._count_writes() != earlier_writes:
-                        parent._scope.warn_before_commit(PARENT_WRITE)
-                    if f'"{NO_COMMIT}"' in str(error):  # PostgreSQL quotes the fence as an unknown parameter
-                        raise Error("CONFLICT", f"{NO_COMMIT}: do not run COMMIT inside it") from error
-                    raise
-                deadline, has_voted = time.monotonic() + wait, True
-                await tx._commit(0 if tx._may_block_callbacks() else wait, is_nested)
-            finally:
-                await tx._release()
-        if tx._late_hooks:
-            threading.Thread(
-                target=contextvars.copy_context().run, args=[tx._run_late_hooks], name="assent-hooks", daemon=False
-            ).start()
-        if tx._may_block_callbacks():
-            await tx._finish_steps_here()
-        else:
-            tx.state = await await_end(transport, tx.state, deadline)
-        if tx._has_children and tx._has_nested:
-            tx.state = await await_descendants(transport, tx.state, deadline)
-        if outer is not None:
-            outer._accept_vote(child)
-    except BaseException as error:
-        if has_voted and not is_nested and not isinstance(error, Error | OutcomeUnknown):
-            await tx._report_interruption(error)
-        raise
-    finally:
-        if record_commit is not None and tx.state.status in COMMITTED:
-            record_commit()
-            if outcome is not None and tx._has_work():
-                outcome.note_commit()
-            if is_blocking.get() and f"{__package__}._django_hooks" in sys.modules:
-                from ._django_hooks import watch_enclosing_atomics
-
-                watch_enclosing_atomics()
-        if outer is not None and tx._escape:
-            outer._record_escape(tx._escape)
-        await tx._conclude()
-    if tx.state.outcome:
-        log.warning("transaction %r has the outcome %s", tx.xid, tx.state.outcome)
 
 
 class AsyncTransaction(BaseTransaction):

@@ -24,22 +24,10 @@ from ._call import read_asgi_target, read_wsgi_target
 from ._django_caches import watch_caches
 from ._django_hooks import replace_method
 from ._handler import FinalResponse, Handler, wrap_view
+from ._handler_scope import HandlerScope, get_handler_scope, watch_asgi_call, watch_call, watch_wsgi_call
 from ._joined import JoinedRequest, Stack, record_exception
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths, read_keys
-from ._scope import (
-    HandlerScope,
-    Scope,
-    Surroundings,
-    background,
-    check_strict,
-    current,
-    enter_scope,
-    get_handler_scope,
-    install_hooks,
-    watch_asgi_call,
-    watch_call,
-    watch_wsgi_call,
-)
+from ._scope import Scope, Surroundings, background, check_strict, current, enter_scope, install_hooks
 from ._step_databases import DjangoAlias
 from ._steps import PATH, Steps
 from ._unseen_writes import check_policy

@@ -10,8 +10,8 @@ from . import Refused, Request
 from ._call import read_wsgi_target
 from ._error_responses import read_status
 from ._handler import FinalResponse, Handler, find_request_position, wrap_view
+from ._handler_scope import get_handler_scope, watch_wsgi_call
 from ._propagation import REFUSAL_HEADER
-from ._scope import get_handler_scope, watch_wsgi_call
 
 __all__ = ["participant", "read_request"]
 

@@ -1,0 +1,138 @@
+"""The `with` statement of a transaction, from its begin to its hooks."""
+
+import contextlib
+import contextvars
+import sys
+import threading
+import time
+from collections.abc import AsyncIterator, Mapping
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from ._blocking import is_blocking
+from ._database import NO_COMMIT
+from ._enclosing import check_enclosing_transactions, check_inner_block
+from ._error_responses import RAISED_SUCCESS, find_outcome, read_status
+from ._errors import Error, OutcomeUnknown
+from ._requests import (
+    COMMITTED,
+)
+from ._scope import (
+    SERVICES,
+    background,
+    check_strict,
+    current,
+    log,
+    warn_once,
+)
+from ._state import await_descendants, await_end
+from ._transaction import (
+    BaseTransaction,
+    Role,
+)
+from ._transport import Transport
+
+if TYPE_CHECKING:
+    pass
+
+PARENT_WRITE = (
+    "a nested transaction() has rolled back, but what it wrote on a connection of its parent commits: put a savepoint "
+    "around it, or let its error leave the parent"
+)
+UNSEEN = (
+    "a transaction() has ended in a context that did not see it, as in a synchronous dependency of FastAPI, so the "
+    "handler's requests and other connections were outside it: enter it in the handler, or in an async dependency"
+)
+T = TypeVar("T", bound=BaseTransaction)
+
+
+@contextlib.asynccontextmanager
+async def run_global(
+    kind: type[T],
+    transport: Transport,
+    wait: float,
+    guard_table: str,
+    fields: Mapping[str, Any],
+    *,
+    is_joined: bool = False,
+) -> AsyncIterator[T]:
+    if "branches" in fields:  # the commit vouches for every branch at a database
+        raise TypeError("a transaction takes no branches at its begin: call join() or register()")
+    fields = dict(fields)
+    is_strict = check_strict(fields.pop("strict", False))  # the only keyword that is not a field of the begin
+    scope, child = current.get(), object()
+    outer = scope.tx if scope is not None and scope.is_joined and not fields.get("parent") else None
+    if outer is not None:  # or its work would stay when the calling service rolls back
+        outer._expect_child(child, "a transaction() within the request has failed or is still open")
+        await outer._ensure_begun()
+        fields["parent"] = outer.xid
+    record_commit = None if fields.get("parent") else check_inner_block("an inner transaction() without parent=")
+    if record_commit is not None:
+        check_enclosing_transactions(bool(is_strict))
+    outcome = None if record_commit is None or (scope and scope.is_deliberate) else find_outcome()
+    role = Role(is_strict, is_joined or outer is not None, outer)
+    tx = await kind._begin(transport, fields, guard_table, role)
+    is_nested = bool(fields.get("parent"))
+    if is_nested:  # it ends only with its parent
+        wait = 0
+    else:  # the savepoints of an enclosing transaction do not cover its steps
+        tx._scope.effects, tx._scope.markers, tx._scope.savepoints = ([],), ([],), {}
+    parent = scope.tx if scope is not None and scope.tx is not None and scope.tx.xid == fields.get("parent") else None
+    earlier_writes, has_voted = parent and parent._count_writes(), False
+    try:
+        with tx._scope.delay_response(), background.watch(SERVICES):
+            try:
+                try:
+                    is_flushed = False
+                    try:
+                        with tx._scope:
+                            yield tx
+                            if current.get() is scope and not is_joined:
+                                tx._fail(UNSEEN) if is_strict else warn_once(UNSEEN)
+                            await tx._flush(is_nested)
+                        is_flushed = True
+                    finally:
+                        tx._check_escape(is_flushed)
+                    await tx._vote(is_nested)
+                except BaseException as error:
+                    await tx._roll_back(error, wait)
+                    if (read_status(error) or 500) < 400 and tx._has_work():
+                        warn_once(RAISED_SUCCESS)
+                    if parent is not None and parent._count_writes() != earlier_writes:
+                        parent._scope.warn_before_commit(PARENT_WRITE)
+                    if f'"{NO_COMMIT}"' in str(error):  # PostgreSQL quotes the fence as an unknown parameter
+                        raise Error("CONFLICT", f"{NO_COMMIT}: do not run COMMIT inside it") from error
+                    raise
+                deadline, has_voted = time.monotonic() + wait, True
+                await tx._commit(0 if tx._may_block_callbacks() else wait, is_nested)
+            finally:
+                await tx._release()
+        if tx._late_hooks:
+            threading.Thread(
+                target=contextvars.copy_context().run, args=[tx._run_late_hooks], name="assent-hooks", daemon=False
+            ).start()
+        if tx._may_block_callbacks():
+            await tx._finish_steps_here()
+        else:
+            tx.state = await await_end(transport, tx.state, deadline)
+        if tx._has_children and tx._has_nested:
+            tx.state = await await_descendants(transport, tx.state, deadline)
+        if outer is not None:
+            outer._accept_vote(child)
+    except BaseException as error:
+        if has_voted and not is_nested and not isinstance(error, Error | OutcomeUnknown):
+            await tx._report_interruption(error)
+        raise
+    finally:
+        if record_commit is not None and tx.state.status in COMMITTED:
+            record_commit()
+            if outcome is not None and tx._has_work():
+                outcome.note_commit()
+            if is_blocking.get() and f"{__package__}._django_hooks" in sys.modules:
+                from ._django_hooks import watch_enclosing_atomics
+
+                watch_enclosing_atomics()
+        if outer is not None and tx._escape:
+            outer._record_escape(tx._escape)
+        await tx._conclude()
+    if tx.state.outcome:
+        log.warning("transaction %r has the outcome %s", tx.xid, tx.state.outcome)
