@@ -298,6 +298,21 @@ def test_a_copy_of_the_table_without_its_key_is_refused(server, connection):
     server.run(f"drop table copy_{server.account}")
 
 
+@pytest.mark.parametrize("server", ["postgresql"], indirect=True)
+def test_a_table_that_may_lose_or_divert_its_rows_is_reported(server, connection, caplog):
+    for kind, report in ("", ""), ("unlogged", "logged"):
+        server.run(f"create {kind} table {(table := f'copy_{kind}{server.account}')} (like assent_branch including all)")
+        guard = assent.Guard(key=None, table=table)
+        with stacks.expect_report(report, "is unlogged", caplog):
+            assert get_status(guard, connection, make_request("try", "x")) == 200
+    server.run("create or replace function divert() returns trigger language plpgsql as 'begin return null; end'")
+    server.run(f"create trigger divert before insert on {table} for each row execute function divert()")
+    for block in guard.enter(connection, make_request("try", "y")), guard.consume(connection, {"id": "y"}, consumer="c"):
+        with pytest.raises(assent.Error, match="diverts its rows"), block:
+            pass
+    server.run(f"drop table {table}, copy_{server.account}")
+
+
 def test_a_refusal_that_cannot_be_checked_is_an_error(sqlite):
     attempts, xid = [], secrets.token_hex(8)
 

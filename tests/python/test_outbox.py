@@ -243,6 +243,80 @@ def test_a_message_after_a_rollback_by_the_driver_is_reported(run, caplog):
     run(test)
 
 
+@pytest.mark.parametrize("run", [stack for stack in STACKS if not stacks.is_async(stack.driver) and "2" not in stack.driver],
+                         ids=str, indirect=True)
+def test_a_message_that_the_driver_commits_is_reported(run, caplog):
+    async def test(sender):
+        for method, status in [("commit", "COMMITTED"), ("begin", "COMMITTED"), ("cursor", "ROLLED_BACK")]:
+            if method == "begin" and sender.layer.server.name == "postgresql":
+                continue
+            with stacks.expect_report("logged" * (method != "cursor"), "the driver's connection has ended", caplog):
+                with contextlib.suppress(KeyError):
+                    async with sender.begin():
+                        await sender.send("paid", key=None)
+                        raw = (connections["bank"] if sender.is_django else sender.layer.handle.connection()).connection
+                        getattr(raw, method)()
+                        raise KeyError
+                async with sender.begin():
+                    await sender.send("later")
+            assert (await sender.list_outcomes())[-2:] == [status, "COMMITTED"]
+
+    run(test)
+
+
+@pytest.mark.parametrize("run", STACKS[:2], ids=str, indirect=True)
+def test_a_message_beside_a_change_of_a_detached_object_is_reported(run, postgresql, caplog):
+    async def test(sender):
+        session = sender.layer.handle
+        for method, balance in ("add", 1), ("merge", 1), ("outside", 0), ("", 0):
+            postgresql.run("insert into account values (%s, 0)", [account := secrets.token_hex(8)])
+            row = await resolve(session.get(Account, account))
+            await resolve(session.close())
+            with stacks.expect_report("" if method else "logged", "belongs to no session", caplog):
+                async with sender.begin():
+                    await sender.send("paid")
+                    with assent.outside() if method == "outside" else contextlib.nullcontext():
+                        row.balance += 1
+                    if balance:
+                        await resolve(getattr(session, method)(row))
+            assert postgresql.balance(account) == balance
+        assert await sender.list_outcomes() == ["COMMITTED"] * 4
+
+    run(test)
+
+
+@pytest.mark.parametrize("run", STACKS[1:2], ids=str, indirect=True)
+def test_a_message_after_a_write_that_precedes_the_begin_is_reported(run, postgresql, caplog):
+    async def test(sender):
+        for is_early in True, False:
+            account = secrets.token_hex(8)
+            with stacks.expect_report("logged" * is_early, "raw connection of asyncpg", caplog), contextlib.suppress(KeyError):
+                async with sender.begin():
+                    raw = (await (await sender.layer.handle.connection()).get_raw_connection()).driver_connection
+                    await (raw if is_early else sender.layer).execute("select 1")
+                    await raw.execute("insert into account values ($1, 0)", account)
+                    await sender.send("paid")
+                    raise KeyError
+            assert bool(postgresql.run("select 1 from account where id = %s", [account])) == is_early
+
+    run(test)
+
+
+@pytest.mark.parametrize("run", [stack for stack in STACKS if stack.server == "postgresql"], ids=str, indirect=True)
+def test_lastval_after_a_message_is_reported(run, postgresql, caplog):
+    async def test(sender):
+        postgresql.run("create sequence if not exists receipt start 1000000")
+        for script in "draw send", "send draw", "draw":
+            with stacks.expect_report("logged" * script.endswith("send"), "lastval() follows", caplog):
+                async with sender.begin():
+                    for action in script.split():
+                        await (sender.send("paid") if action == "send" else sender.layer.execute("select nextval('receipt')"))
+                    assert (await sender.layer.execute("select LASTVAL()") < 1000000) == script.endswith("send")
+        assert await sender.list_outcomes() == ["COMMITTED"] * 2
+
+    run(test)
+
+
 @pytest.mark.parametrize("run", [stacks.Stack(stacks.Session, "psycopg", "postgresql")], ids=str, indirect=True)
 def test_a_session_that_tasks_share_is_reported(run, caplog):
     async def send(sender, scope):
@@ -403,6 +477,20 @@ def test_closing_a_session_with_messages_is_reported(assent_client, resources, r
                     session.begin_nested().rollback()
             assert len(warnings) == (end in ("write", "first")), end
             assert assent_client.state(xid, wait=100).status == ("COMMITTED" if end == "commit" else "ROLLED_BACK")
+
+
+def test_closing_a_session_that_is_a_savepoint_is_reported(assent_client, resources, receiver, caplog):
+    outbox = assent.Outbox(assent_client, resources[0].name)
+    for mode, end, status in [("create_savepoint", "close", "ROLLED_BACK"), ("create_savepoint", "rollback", "ROLLED_BACK"),
+                              ("create_savepoint", "commit", "COMMITTED"), ("conditional_savepoint", "close", "COMMITTED")]:
+        is_lost = (mode, end) == ("create_savepoint", "close")
+        with stacks.expect_report("logged" * is_lost, "without commit()", caplog), open_session(resources[0]) as outer:
+            with orm.Session(outer.connection(), join_transaction_mode=mode) as session:
+                xid = outbox.send(session, receiver.url, 1)
+                session.begin_nested().commit()
+                getattr(session, end)()
+            outer.commit()
+        assert assent_client.state(xid, wait=100).status == status
 
 
 @pytest.mark.filterwarnings("ignore")

@@ -359,6 +359,43 @@ def test_a_session_that_discards_its_work(run_test, stack, caplog):
     run_test(test)
 
 
+@pytest.mark.parametrize("stack", SESSIONS[:1], ids=str)
+def test_a_savepoint_around_an_unflushed_change_of_another_session(run_test, mariadb, caplog):
+    async def test(layer, caller):
+        await (other := stacks.Session("pymysql", mariadb)).open()
+        mariadb.run("insert into account values (%s, 0)", [caller.account])
+        for covered, report, growth in ([layer], "logged", 2), ([layer, other], "", 1), ([other, layer], "", 1):
+            before = mariadb.balance(caller.account)
+            async with caller.expect(report, "an object of another session", caplog, 0):
+                with caller.client.transaction(strict="all") as tx:
+                    tx.join("postgresql", layer.handle)
+                    tx.join("mariadb", other.handle)
+                    row = other.handle.get(Account, caller.account)
+                    with contextlib.suppress(KeyError), contextlib.ExitStack() as savepoints:
+                        for one in covered:
+                            savepoints.enter_context(one.handle.begin_nested())
+                        await layer.add(caller.account, -1)
+                        row.balance += 1
+                        raise KeyError
+                    row.balance += 1
+            assert mariadb.balance(caller.account) - before == growth
+        await other.close()
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("stack", [Stack(stacks.Session, "psycopg2", "postgresql")], ids=str)
+def test_a_write_through_a_connection_of_the_pool(run_test, caplog):
+    async def test(layer, caller):
+        for sql, report, growth in ("select 1", "", 0), (caller.update, "logged", 1):
+            async with caller.expect(report, "a driver's connection that is not part of it", caplog, growth):
+                with caller.client.transaction(strict="all"), contextlib.closing(layer.engine.pool.connect()) as connection:
+                    connection.cursor().execute(sql)
+                    connection.commit()
+
+    run_test(test)
+
+
 @pytest.mark.parametrize("stack", SESSIONS[1:], ids=str)
 def test_a_task_that_changes_a_session_after_its_block(run_test, stack, caplog):
     async def test(layer, caller):

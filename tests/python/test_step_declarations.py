@@ -20,6 +20,7 @@ from decimal import Decimal
 import asgiref.local
 import django.conf
 import django.core.exceptions
+import django.db.models
 import fastapi
 import pydantic
 import pytest
@@ -27,6 +28,7 @@ import sqlalchemy
 import stacks
 from django.utils.datastructures import MultiValueDict
 from processes import until
+from requests.structures import CaseInsensitiveDict
 from sqlalchemy import orm
 from test_frameworks import serve_asgi
 from test_propagation import KEY, create_http
@@ -145,9 +147,19 @@ def test_an_enum_with_numbers_can_be_a_key():
 
 
 def test_a_dictionary_with_lookups_of_its_own_causes_a_warning(caplog):
-    assert _values.store(collections.OrderedDict(a=1), [dict]) == {"a": 1} and "lookups" not in caplog.text
-    for given in collections.Counter(a=1), MultiValueDict({"a": [2, 1]}):
+    for given in collections.OrderedDict(a=1), types.MappingProxyType({"a": 1}):
+        assert _values.store(given, [dict]) == {"a": 1} and "lookups" not in caplog.text
+    for given in collections.Counter(a=1), MultiValueDict({"a": [2, 1]}), CaseInsensitiveDict(a=1):
         assert _values.store(given, [dict]) == {"a": 1} and f"{type(given).__name__} as a plain dict" in caplog.text
+
+
+def test_the_second_of_two_equal_local_times_stays_the_second(caplog):
+    for fold in 0, 1:
+        time = datetime.datetime(2026, 10, 25, 2, 30, fold=fold)
+        assert _values.load(_values.store(time, [datetime.datetime]), datetime.datetime).fold == fold
+        rental = pydantic.create_model("Rental", end=(datetime.datetime, ...))
+        with stacks.expect_report("logged" * fold, "without its `fold`", caplog):
+            _values.store(rental(end=time), [rental])
 
 
 class Order(pydantic.BaseModel):
@@ -440,6 +452,50 @@ def test_a_callback_that_reads_an_unlisted_context_variable_is_logged(sqlite, ca
         if is_set:
             SURGE.set(2)
         run(Trial().run(assent.Steps(engine, context=context).saga_step(compensate=change if is_global else undo)(change)))
+
+    sqlite.run("insert into account values ('a', 0)")
+    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
+    with stacks.expect_report(report, "reads the context variable surge", caplog):
+        contextvars.copy_context().run(call)
+
+
+class Fares(django.db.models.Manager):
+    def get_queryset(self):
+        return super().get_queryset().filter(surge=SURGE.get())
+
+
+class Fare(django.db.models.Model):
+    objects = Fares()
+
+    class Meta:
+        app_label = "fares"
+
+
+class Tariff:
+    def find_surge(self):
+        return SURGE.get()
+
+    @classmethod
+    def find_peak(cls):
+        return SURGE.get()
+
+    def find_base(self):
+        return 1
+
+
+TARIFF = Tariff()
+
+
+@pytest.mark.parametrize("undo, report", [
+    (lambda session: Fare.objects.update(), "logged"), (lambda session: TARIFF.find_surge(), "logged"),
+    (lambda session: Tariff.find_peak(), "logged"), (lambda session: TARIFF.find_base(), "")])
+def test_a_method_that_reads_an_unlisted_context_variable_is_logged(sqlite, caplog, undo, report):
+    def change(session):
+        session.execute(sqlalchemy.text("update account set balance = 1"))
+
+    def call():
+        SURGE.set(2)
+        run(Trial().run(assent.Steps(engine).saga_step(compensate=undo)(change)))
 
     sqlite.run("insert into account values ('a', 0)")
     engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)

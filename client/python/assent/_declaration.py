@@ -27,13 +27,24 @@ EMPTY = inspect.Parameter.empty
 
 
 def list_references(function: types.FunctionType) -> list[Any]:
-    """The values of its global and enclosing variables, and of the members of those that are modules."""
+    """The values of its global and enclosing variables, and their members and methods that it names."""
     values = [function.__globals__.get(name) for name in function.__code__.co_names]
     for cell in function.__closure__ or ():
         with contextlib.suppress(ValueError):  # it has no value yet
             values.append(cell.cell_contents)
     modules = [vars(value) for value in values if issubclass(type(value), types.ModuleType)]
-    return values + [module.get(name) for module in modules for name in function.__code__.co_names]
+    values += [module.get(name) for module in modules for name in function.__code__.co_names]
+    return values + [method for value in values for method in list_methods(value, function.__code__.co_names)]
+
+
+def list_methods(value: object, names: Sequence[str]) -> list[Any]:
+    """Those of a class or object that have one of the names.  A model of Django adds those of its managers."""
+    kind = typing.cast(type, value) if issubclass(type(value), type) else type(value)
+    is_model = type(kind).__module__ == "django.db.models.base"
+    managers = getattr(vars(kind).get("_meta"), "managers", ()) if is_model else ()
+    owners = kind, *map(type, managers)
+    members = (inspect.getattr_static(owner, name, None) for owner in owners for name in (*names, "get_queryset"))
+    return [one.__func__ if type(one) in (classmethod, staticmethod) else one for one in members if one is not None]
 
 
 def is_thread_local(value: object) -> bool:

@@ -1,7 +1,8 @@
 """Notices the writes that an application makes with a driver itself, on a connection other than those of its block.
 
 The frameworks' connections have hooks of their own.  Whether such a write commits is unknown, so it only causes a
-warning.  The classes of psycopg2 and sqlite3 cannot be changed, so only a consumer's own connection is watched.
+warning.  The classes of psycopg2 and sqlite3 cannot be changed, so only a consumer's own connection, and one from the
+pool of an engine, is watched.
 """
 
 import functools
@@ -11,9 +12,10 @@ from collections.abc import Callable
 from typing import Any
 
 from ._call_sites import check_consumer_write, consumers
+from ._database import list_classes
 from ._foreign import has_written
 from ._local import Local, enlisted
-from ._postgresql import Psycopg2
+from ._missed_rows import get_outside_transaction
 from ._scope import REMEDY, Block, Scope, current, is_incidental, skipped_delivery, warn_once
 from ._sql_text import has_writing_clause, read_start
 from ._unseen_writes import WRITE
@@ -69,10 +71,12 @@ def is_write(owner: Any, method: str, sql: object, result: object) -> bool:
 def check_statement(owner: Any, method: str, sql: object, result: object) -> None:
     """`owner` is a cursor, or a connection or prepared statement of asyncpg."""
     scope, is_cursor = current.get(), hasattr(owner, "rowcount")
-    if scope is None and not consumers and not enlisted:
-        return
     if hasattr(owner, "get_statusmsg"):
         owner, sql, result = owner._connection, owner.get_query(), owner.get_statusmsg()
+    if not is_cursor and not owner.is_in_transaction() and is_direct_call() and is_write(owner, method, sql, result):
+        get_outside_transaction(owner).has_early_write = True
+    if scope is None and not consumers and not enlisted:
+        return
     connection = owner.connection if is_cursor else owner._proxy or owner
     is_member = id(connection) in enlisted
     origin = None if is_member or scope is None else scope.get_origin()
@@ -120,9 +124,17 @@ def watch_module(name: str) -> None:
 
 
 @functools.lru_cache(maxsize=100)
-def derive_consumer_cursor(base: type) -> type:
+def derive_watched_cursor(base: type) -> type:
     methods = {name: wrap_method(getattr(base, name)) for name in ("execute", "executemany")}
     return base if hasattr(base, "_assent") else type(base.__name__, (base,), methods | {"_assent": None})
+
+
+def watch_cursors(connection: Any) -> None:
+    """Those that a connection of psycopg2 opens from now on."""
+    if ("psycopg2", "connection") in list_classes(connection) and isinstance(
+        base := connection.cursor_factory, type | None
+    ):
+        connection.cursor_factory = derive_watched_cursor(base or sys.modules["psycopg2.extensions"].cursor)
 
 
 def watch_consumer(local: Local, is_first: bool) -> None:
@@ -130,8 +142,7 @@ def watch_consumer(local: Local, is_first: bool) -> None:
     if local.has_framework:
         return
     connection, changes = local.database.connection, local.database.count_changes()
-    if isinstance(local.database, Psycopg2) and isinstance(factory := connection.cursor_factory, type | None):
-        connection.cursor_factory = derive_consumer_cursor(factory or sys.modules["psycopg2.extensions"].cursor)
+    watch_cursors(connection)
     skipped_delivery.set(None if is_first or changes is None else (connection, changes))
 
 

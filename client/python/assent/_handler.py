@@ -268,14 +268,6 @@ class Handler:
 current_handler: contextvars.ContextVar[Handler | None] = contextvars.ContextVar("assent_handler", default=None)
 
 
-def find_request_position(view: Callable[..., Any]) -> int | None:
-    """The index of the argument that is the request, or None if the view takes no positional one."""
-    kinds = (inspect.Parameter.KEYWORD_ONLY, inspect.Parameter.VAR_KEYWORD)
-    if all(one.kind in kinds for one in inspect.signature(view, follow_wrapped=False).parameters.values()):
-        return None
-    return int(next(iter(inspect.signature(view).parameters), "") == "self")
-
-
 def wrap_view(view: Callable[..., Any], get_handler: Callable[[], Handler | None]) -> Callable[..., Any]:
     """Return a function of the same kind, which ends the guarded blocks of `view` according to its response."""
     known = View()

@@ -24,7 +24,7 @@ from ._handler import current_handler
 from ._handler_scope import get_handler_scope
 from ._late_tasks import watch_connection
 from ._local_settings import LocalSettings
-from ._missed_rows import COMMITTING, MissedRows, note_outside_result
+from ._missed_rows import COMMITTING, MissedRows, check_lastval, note_outside_result
 from ._overwrites import Overwrites
 from ._savepoints import Effect, Markers, find_scope, follow_savepoints, parse_savepoints
 from ._scope import Block, current, is_incidental, warn_once
@@ -66,6 +66,7 @@ def check_other_connection(driver: object, kind: str, name: object, sql: object,
     """
     is_other = id(driver) not in enlisted
     check_outside_rows(sql, has_written, is_other)
+    check_lastval(driver, sql)
     if is_other:
         note_outside_result(driver, sql, has_written)
     elif has_written is None:

@@ -25,12 +25,13 @@ ABORTED = (
 )
 ENDED_BY_DRIVER = (
     "the driver's connection has ended a transaction with a message early, so its writes and messages do not commit "
-    "together: call neither commit(), rollback() nor a set_*() method of the raw connection within it"
+    "together: call no begin(), commit(), rollback() or set_*() of the raw connection within it"
 )
 EARLY_COMMIT = (
     "a statement such as CREATE or ANALYZE TABLE has committed a message early, so it is sent even if the rest of its "
     "transaction fails: run that statement before the transaction"
 )
+LASTVAL = "lastval() follows a send(), and returns the position of that message: use RETURNING or currval()"
 
 
 class MissedRows:
@@ -71,6 +72,8 @@ class OutsideTransaction:
     may_have_ended: bool = False  # it has called a procedure, or run DDL
     losses: set[str] = dataclasses.field(default_factory=set)  # the warnings for a commit with a message
     has_message: bool = False  # on MariaDB or MySQL
+    has_early_write: bool = False  # with asyncpg itself, before SQLAlchemy has sent its BEGIN
+    has_drawn_position: bool = False  # PostgreSQL's lastval() returns that of a message
 
 
 transactions: dict[int, OutsideTransaction] = {}  # by the id of the driver's connection
@@ -84,6 +87,13 @@ def get_outside_transaction(driver: object) -> OutsideTransaction:
 
 def forget_transaction(driver: object) -> None:
     transactions.pop(id(driver), None)
+
+
+def check_lastval(driver: object, sql: object) -> None:
+    if (known := transactions.get(id(driver))) and known.has_drawn_position:
+        if "lastval(" in (text := str(sql).lower()):
+            warn_once(LASTVAL)
+        known.has_drawn_position = "insert" not in text and "nextval(" not in text
 
 
 def is_inserting_in_bulk(driver: Any) -> bool:

@@ -20,10 +20,11 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 from ._blocking import is_blocking, make_blocking, run
 from ._call import Call
 from ._database import Database, list_classes
+from ._driver_writes import watch_drivers
 from ._enclosing import check_sent_messages
 from ._errors import Error, OutcomeUnknown
 from ._local import enlisted
-from ._missed_rows import MissedRows, get_outside_transaction
+from ._missed_rows import ENDED_BY_DRIVER, MissedRows, get_outside_transaction
 from ._mysql import MySql
 from ._outbox_message import Message, create_message
 from ._outbox_prepared import Prepared, Preparer, requeue_all, submit_all
@@ -39,6 +40,10 @@ NO_TRANSACTION = "send() needs an open transaction, but the connection commits e
 ENDED_BY_CALL = (
     "a message follows a procedure or statement that has ended the transaction, so it is sent apart from the earlier "
     "writes: leave both to the transaction, and let the procedure signal its error"
+)
+EARLY_WRITE = (
+    "a message follows a write on the raw connection of asyncpg, which has committed by itself because SQLAlchemy "
+    "begins its transaction with its own first statement: run one through the session first"
 )
 MISSED = (
     "an update has added to or subtracted from no row of {}, or has failed, but the message of its transaction is "
@@ -71,12 +76,15 @@ class Pending:
         self.unstamped: dict[str, list[str]] = {}  # xids by table
         self.prepared: list[Prepared] = []
         self._requeued = 0
+        if id(database.connection) not in enlisted:
+            database.watch_commits(lambda: warn_once(ENDED_BY_DRIVER))
 
     def has_last_step(self) -> bool:
         return bool(self.unstamped) or any(message.has_key for message in self.prepared[self._requeued :])
 
     def check_commit(self, hooks: str, own: object) -> None:
         """Call it before the commit.  The other transactions of a block's thread may be part of that block."""
+        self.database.restore_methods()
         if (self.tables or self.prepared) and id(self.database.connection) not in enlisted:
             check_sent_messages(hooks, own)
             known = get_outside_transaction(self.database.connection)
@@ -96,7 +104,9 @@ class Pending:
 
     async def after_end(self) -> None:
         """Never raises an Exception."""
-        get_outside_transaction(self.database.connection).has_message = False
+        self.database.restore_methods()
+        known = get_outside_transaction(self.database.connection)
+        known.has_message = known.has_drawn_position = False
         for outbox, table in self.tables.items():
             outbox._notify_leader(table)
         await submit_all(self.prepared)
@@ -127,7 +137,9 @@ async def open_sender(handle: object) -> FrameworkSender:
 
 async def check_transaction(sender: Sender) -> None:
     database = sender.database
-    if get_outside_transaction(database.connection).may_have_ended and not await database.has_transaction():
+    if (known := get_outside_transaction(database.connection)).has_early_write:
+        warn_once(EARLY_WRITE)
+    if known.may_have_ended and not await database.has_transaction():
         warn_once(ENDED_BY_CALL)
     if sender.database.is_autocommitting():
         await sender.query("select 1")  # some frameworks begin with the first statement
@@ -146,6 +158,8 @@ class BaseOutbox:
         self._table: Table | None = None
         with contextlib.suppress(ImportError):  # a send reports an unsupported version
             install_framework_hooks()  # they must see the statements before the first send
+        if "asyncpg" in sys.modules:
+            watch_drivers()
         self._fallback_until = 0.0
         self._is_at_level_16 = False  # as far as it is known
         self._notify_at = 0.0
@@ -255,6 +269,7 @@ class BaseOutbox:
                 self._warn_of_preparing("a transaction cannot see its table, which may be newer than its snapshot")
             return None
         pending.tables[self] = table
+        get_outside_transaction(sender.database.connection).has_drawn_position = isinstance(sender.database, PostgreSql)
         pending.keys.add(message.ordering_key)
         if message.ordering_key is not None and not isinstance(sender.database, PostgreSql):
             pending.unstamped.setdefault(table.name, []).append(xid)

@@ -23,6 +23,7 @@ from ._local import enlisted
 from ._outbox import Pending
 from ._outbox_unlocked import ASSIGNMENTS, LOCKING_READ, get_assignments, watch_flushes
 from ._scope import log, warn_once
+from ._sqlalchemy_drops import check_last_detached
 from ._sqlalchemy_internals import autoflush
 
 T = TypeVar("T")
@@ -48,6 +49,8 @@ NOT_COMMITTED = (
 undecided: weakref.WeakKeyDictionary[Pending, Any] = weakref.WeakKeyDictionary()
 # Those among them that have rolled back, and had written nothing else.
 lost: weakref.WeakSet[Pending] = weakref.WeakSet()
+# Those among them that are only a savepoint in the transaction of their connection.
+savepoints: weakref.WeakKeyDictionary[object, Pending] = weakref.WeakKeyDictionary()
 
 watch_flushes()
 
@@ -82,7 +85,8 @@ def take_pending(connection: Connection) -> list[Pending]:
 @event.listens_for(Engine, "begin")
 def forget_messages(connection: Connection) -> None:
     """Those of a transaction that has rolled back."""
-    take_pending(connection)
+    for pending in take_pending(connection):
+        pending.database.restore_methods()
     get_info(connection).pop(LOCKING_READS, None)
     get_info(connection)[ONLY_MESSAGES] = True
 
@@ -109,6 +113,7 @@ def order_messages(connection: Connection, *xid: object) -> None:
     for pending in sent:
         decide(pending)
         pending.check_commit("._sqlalchemy_rollbacks", connection.get_transaction())
+        check_last_detached()
     for pending in filter(Pending.has_last_step, sent):
         try:
             run_hook(pending, pending.before_commit())
@@ -118,6 +123,12 @@ def order_messages(connection: Connection, *xid: object) -> None:
             if isinstance(error, errors):
                 raise exc.DBAPIError.instance(None, None, error, errors, dialect=connection.dialect) from error
             raise
+
+
+@event.listens_for(Engine, "release_savepoint")
+def record_release(connection: Connection, *details: object) -> None:
+    if savepoints and (pending := savepoints.pop(connection.get_nested_transaction(), None)):
+        decide(pending)
 
 
 @event.listens_for(Session, "after_rollback")
@@ -174,12 +185,23 @@ class SessionSender:
         assignments.watch(self._connection.info.setdefault(LOCKING_READS, set()), report)
         assignments.check(self._session)
 
+    def _find_savepoint(self) -> object:
+        """The one that stands for the session's transaction, if that is certain."""
+        is_nested = (
+            self._session.join_transaction_mode.endswith("savepoint") and not self._session.in_nested_transaction()
+        )
+        return self._connection.get_nested_transaction() if is_nested else None
+
     def get_pending(self) -> Pending:
         if PENDING not in self._session.info:
             created = self._session.info[PENDING] = Pending(self.database)
             self._connection.info.setdefault(PENDING, []).append(created)
-            if isinstance(self._session.get_bind(), Engine) and id(self.database.connection) not in enlisted:
+            savepoint = self._find_savepoint()
+            is_own = savepoint is not None or isinstance(self._session.get_bind(), Engine)
+            if is_own and id(self.database.connection) not in enlisted:
                 undecided[created] = weakref.finalize(self._session, report_loss, created)
+                if savepoint is not None:
+                    savepoints[savepoint] = created
         pending: Pending = self._session.info[PENDING]
         return pending
 

@@ -7,6 +7,7 @@ from ._call import Call, make_scoped_key, parse_begin_token
 from ._database import Database
 from ._errors import Error
 from ._postgresql import PostgreSql
+from ._scope import warn_once
 
 TRIED, CONFIRMED, CANCELLED, TOMBSTONE, SHARED, UNBOUND, RETRIABLE = range(1, 8)
 # A negative state is that of work which has begun and not finished.  Only a commit inside the block stores one.
@@ -42,17 +43,27 @@ from scoped s left join plain p on true"""
 # The row whose token identifies a database with steps.  Its state is 0, which nothing prunes.
 IDENTITY_KEY = "assent-steps", "database"
 
-keyed_tables: set[tuple[object, str]] = set()  # with their databases
+DIVERTED = (
+    "a trigger or rule on {} diverts its rows, which hides repetitions: remove it, and use declarative partitions"
+)
+UNLOGGED = "the table {} is unlogged, so a repetition after a crash of PostgreSQL runs again: make it logged"
+
+checked_tables: set[tuple[object, object, str]] = set()  # with their databases
 
 
-async def check_key(database: Database, table: str) -> None:
-    """Without one, MySQL's upsert always inserts, so that every repetition would count as the first call."""
-    if "mysql" in database.KINDS and (known := (database.get_name(), table)) not in keyed_tables:
+async def check_table(database: Database, table: str) -> None:
+    if not database.KINDS or (known := (database.KINDS, database.get_name(), table)) in checked_tables:
+        return
+    if isinstance(database, PostgreSql):
+        sql = "select 1 from pg_catalog.pg_class where oid = to_regclass(cast(? as text)) and relpersistence = 'u'"
+        if await database.execute(sql, table):
+            warn_once(UNLOGGED.format(table))
+    else:  # without a key, the upsert always inserts, so that every repetition would count as the first call
         has_key = await database.execute(f"show index from {table} where Non_unique = 0 and Column_name = 'xid'")
         views = "select 1 from information_schema.views where table_name = ?"  # which show no index
         if not has_key and not await database.execute(views, table.rpartition(".")[2]):
             raise Error("CORRUPT", f"the table {table} lacks its primary key (xid, branch), as after a copy: add it")
-        keyed_tables.add(known)
+    checked_tables.add(known)
 
 
 async def read_identity(database: Database, table: str) -> str | None:
@@ -100,7 +111,7 @@ class Rows:
 
     async def enter(self) -> str:
         """Lock and update the rows.  Return the verdict, or for a query COMMITTED or ABORTED."""
-        await check_key(self._database, self._table)
+        await check_table(self._database, self._table)
         if self._first == UNBOUND and not self._has_scope and await self._replace_state(self._key, TRIED, -CONFIRMED):
             return "RUN"
         row = await self._lock_branch()
@@ -217,6 +228,8 @@ class Rows:
             return found, await self._lock_plain(CLAIMED) if found is None or found.state in (SHARED, UNBOUND) else None
         sql = UPSERT_BOTH.format(table=self._table, state=self._initial)
         found_rows = await database.fetch(sql, self._key, call.branch, call.token, call.xid)
+        if not found_rows:
+            raise Error("CORRUPT", DIVERTED.format(self._table))
         both = [*map(int, found_rows[0][0].split())]
         return None if both[2] == 1 else Row(*both[:2]), None if both[5:] in ([1], []) else Row(*both[3:5])
 
@@ -237,6 +250,8 @@ class Rows:
         found = await self._database.execute(sql, key, self._call.branch, *row)
         if found is None and self._database.row_count == 1:  # to read a new row that begins a page would lock a gap
             return None
+        if found is None and isinstance(self._database, PostgreSql):
+            raise Error("CORRUPT", DIVERTED.format(self._table))
         found = found or await self._select(key)
         assert found is not None
         state, token, calls = found[:3]

@@ -1,7 +1,9 @@
 """Notices changes of objects that SQLAlchemy never writes.  This module adds hooks when it is imported."""
 
+import contextvars
 import functools
 import sys
+import weakref
 from collections.abc import Callable
 from typing import Any
 
@@ -11,34 +13,51 @@ from sqlalchemy.orm import Mapper, Session
 from ._scope import Block, current, warn_once
 
 DETACHED = (
-    "a block has changed a {} that belongs to no session, so nothing writes that change: load it with the block's "
-    "session, or change it for display in assent.outside()"
+    "a block, or the sender of a message, has changed a {} that belongs to no session, so nothing writes that change: "
+    "load it with the session that commits, or change it for display in assent.outside()"
 )
 NAMES = "attribute_names"
 DROPPED = "{} has dropped the change of an object, but its block commits: flush first, or expire() that object"
 
 
+# The state of the last detached object that was changed outside any block.
+last_detached: contextvars.ContextVar[weakref.ref[Any] | None] = contextvars.ContextVar("assent_detached", default=None)
+
+
+def check_detached(state: Any) -> None:
+    if state is not None and state.detached and state.modified:
+        warn_once(DETACHED.format(state.class_.__name__))
+
+
+def check_last_detached() -> None:
+    """A transaction is about to commit a message."""
+    if reference := last_detached.get():
+        check_detached(reference())
+
+
 def watch_detached(state: Any) -> None:
     """It belongs to no session, so nothing writes its change unless it is added or merged."""
-
-    def check(block: Block) -> None:
-        if not block.has_failed and state.detached and state.modified:
-            warn_once(DETACHED.format(state.class_.__name__))
-
     if isinstance(scope := current.get(), Block) and scope.is_open:
-        scope.final_checks[state] = functools.partial(check, scope)
+        scope.final_checks[state] = lambda: None if scope.has_failed else check_detached(state)
+    elif scope is None or not scope.is_deliberate:
+        last_detached.set(weakref.ref(state))
 
 
 def forget_detached(state: Any) -> None:
     if isinstance(scope := current.get(), Block):
         scope.final_checks.pop(state, None)
+    if (reference := last_detached.get()) and reference() is state:
+        last_detached.set(None)
 
 
 def is_changed(session: Session, instance: Any, names: object) -> bool:
     """In one of these attributes, if there are any.  An iterator of names must stay unread."""
+    state = inspect(instance, raiseerr=False)
+    if not getattr(state, "persistent", False) or not state.modified or state.session is not session:
+        return False
     if not names:
-        return session.is_modified(instance)
-    attributes = (one for one in inspect(instance).attrs if isinstance(names, list | tuple | set) and one.key in names)
+        return bool(session.is_modified(instance))
+    attributes = (one for one in state.attrs if isinstance(names, list | tuple | set) and one.key in names)
     return any(one.history.has_changes() for one in attributes)
 
 
@@ -50,9 +69,9 @@ def wrap_reload(original: Callable[..., None]) -> Callable[..., None]:
         scope, caller = current.get(), sys._getframe().f_back  # SQLAlchemy's own close() calls expunge_all()
         is_own = caller is not None and caller.f_globals.get("__name__") == Session.__module__
         if isinstance(scope, Block) and scope.is_open and not is_own:
-            changed, names = session.dirty, args[1] if len(args) > 1 else options.get(NAMES)
-            chosen = args[:1] or ([options["instance"]] if "instance" in options else ())
-            if any(one in changed and is_changed(session, one, names) for one in chosen or changed):
+            names = args[1] if len(args) > 1 else options.get(NAMES)
+            chosen = args[:1] or ([options["instance"]] if "instance" in options else session.dirty)
+            if any(is_changed(session, one, names) for one in chosen):
                 scope.warn_before_commit(DROPPED.format(f"{original.__name__}()"))
         original(session, *args, **options)
 

@@ -7,10 +7,11 @@ import weakref
 from collections.abc import Callable
 from typing import Any
 
-from sqlalchemy import Connection, Engine, event, util
+from sqlalchemy import Connection, Engine, Pool, event, util
 from sqlalchemy.orm import Session, SessionTransaction
 
 from ._blocking import is_blocking, run
+from ._driver_writes import watch_cursors
 from ._foreign import SERVERS, Server, Watch
 from ._handler import current_handler, identify_caller
 from ._local import enlisted
@@ -149,6 +150,11 @@ def watch_raw_connection(engine: Engine, pooled: Any) -> None:
     vars(pooled)["commit"] = commit
 
 
+def is_called_by_sqlalchemy() -> bool:
+    """Of the function that calls this one."""
+    return str(sys._getframe(2).f_globals.get("__name__")).startswith("sqlalchemy.")
+
+
 open_raw_connection = Engine.raw_connection
 
 
@@ -156,12 +162,24 @@ open_raw_connection = Engine.raw_connection
 def raw_connection(engine: Engine) -> Any:
     pooled = open_raw_connection(engine)
     # SQLAlchemy's own Connection gets its driver's connection in the same way.
-    if current.get() is not None and not sys._getframe(1).f_globals.get("__name__", "").startswith("sqlalchemy."):
+    if current.get() is not None and not is_called_by_sqlalchemy():
         watch_raw_connection(engine, pooled)
     return pooled
 
 
 Engine.raw_connection = raw_connection  # type: ignore[method-assign,assignment]
+borrow_connection = Pool.connect
+
+
+@functools.wraps(borrow_connection)
+def connect(pool: Pool) -> Any:
+    pooled = borrow_connection(pool)
+    if isinstance(current.get(), Block) and not is_called_by_sqlalchemy():
+        watch_cursors(pooled.driver_connection)
+    return pooled
+
+
+Pool.connect = connect  # type: ignore[method-assign,assignment]
 
 
 @event.listens_for(Engine, "begin")

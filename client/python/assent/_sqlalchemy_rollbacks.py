@@ -36,6 +36,10 @@ WATCH = "_assent_watch"  # of a SessionTransaction
 WRITERS_MAX = 8
 CLOSED = "a session was closed with changes that it had not committed: call commit(), or rollback() to discard them"
 LATE = "a task has changed a session after its block had ended, and nothing has committed that: await it in the block"
+UNFLUSHED = (
+    "a savepoint has rolled back, but an object of another session was changed inside it, and that change is written: "
+    "set a savepoint in each session"
+)
 UNCOMMITTED = (
     "a session that is not part of the block has uncommitted changes at its end: join it, or declare a deliberate "
     "write by beginning it in assent.outside()"
@@ -97,6 +101,7 @@ class SessionWatch:
         self.is_open = True
         self.is_failing = False  # an exception is about to close the session
         self.earlier_writes: dict[Connection, int] = {}  # of the members on which it is a savepoint
+        self.change: Effect | None = None  # the first change of an object since the last flush
         self._outlived: Block | None = None  # at whose end it had unflushed changes
         self._is_late = False  # a task has used it after the successful end of its block
         self._has_lost_write = False
@@ -128,6 +133,9 @@ class SessionWatch:
                 block.suspect(UNCOMMITTED)
 
     def check_flush(self) -> None:
+        change, self.change = self.change, None
+        if change is not None and change.savepoint and isinstance(scope := find_scope(), Block):
+            scope.warn_before_commit(UNFLUSHED)
         if self._outlived is not None and self._outlived.has_failed:
             self._outlived.check_write(name := "the database of a session that has not joined")
             self._outlived.note_open_write(name)
@@ -191,11 +199,15 @@ def note_change(session: Session, *instance: object) -> None:
     """Its transaction may have begun before the block, for example with the query for the user."""
     if (scope := find_scope()) is None:
         record_writer(session)
-    elif watch := find_watch(transaction := session.get_transaction()):
+        return
+    if watch := find_watch(transaction := session.get_transaction()):
         watch.enter(scope)
     elif transaction is not None:
         watch = vars(transaction)[WATCH] = SessionWatch(scope, session, transaction)
         watch.span = Span([], "")  # its rollback may be that of a whole branch
+    if watch is not None and watch.change is None:
+        watch.change = Effect("statement", "", session)
+        record_effect(scope, watch.change)
 
 
 listen_to_changes(note_change, watch_detached, forget_detached)
@@ -231,6 +243,8 @@ def note_savepoint_commit(session: Session) -> None:
 @event.listens_for(Session, "after_transaction_end")
 def end_session_watch(session: Session, transaction: SessionTransaction) -> None:
     """Closing a savepoint, or ending the transaction around it, rolls it back without `after_rollback`."""
+    if transaction.nested and (outer := find_watch(session.get_transaction())):
+        outer.change = None
     if watch := find_watch(transaction):
         if transaction.nested and not watch.is_committing:
             watch.span.abandon()

@@ -25,6 +25,9 @@ LISTS: dict[object, type] = {
     collections.abc.Iterable: list,
 }
 MAPPINGS = (dict, collections.abc.Mapping)
+PLAIN_LOOKUPS = (dict.__getitem__, types.MappingProxyType.__getitem__)
+# It takes the place of the zone in the second of two equal local times, when the clocks go back.
+FOLD = "fold"
 # The members of a pydantic model that has unset fields.  Their values are stored too, because a default may vary.
 MODEL, UNSET = "assent.model", "assent.unset"
 
@@ -62,6 +65,8 @@ def check_attributes(given: Any, loaded: Any, fields: list[str]) -> None:
 
 def name_zone(value: object) -> str | None:
     """An offset alone would change the arithmetic across a change of the clocks."""
+    if isinstance(value, datetime.datetime) and value.tzinfo is None and value.fold:
+        return FOLD
     zone = value.tzinfo if isinstance(value, datetime.datetime) else None
     return zone.key if isinstance(zone, zoneinfo.ZoneInfo) and zone.key != "UTC" else None
 
@@ -158,7 +163,8 @@ def _load(data: Any, kind: Any) -> Any:
             return data
     elif kind is datetime.datetime and isinstance(data, str) and data.endswith("]"):
         instant, _, zone = data[:-1].partition("[")
-        return datetime.datetime.fromisoformat(instant).astimezone(zoneinfo.ZoneInfo(zone))
+        time = datetime.datetime.fromisoformat(instant)
+        return time.replace(fold=1) if zone == FOLD else time.astimezone(zoneinfo.ZoneInfo(zone))
     elif kind in (Decimal, uuid.UUID, *TIMES):
         if isinstance(data, str) or (kind is Decimal and type(data) is int):
             return getattr(kind, "fromisoformat", kind)(data)
@@ -205,8 +211,7 @@ def is_same(given: Any, loaded: Any) -> bool:
     if isinstance(given, str) and type(loaded) is str and not isinstance(given, enum.Enum):
         return given == loaded
     if isinstance(given, collections.abc.Mapping) and isinstance(loaded, dict):
-        has_own_lookup = isinstance(given, dict) and type(given).__getitem__ is not dict.__getitem__
-        if has_own_lookup or hasattr(given, "__missing__"):
+        if type(given).__getitem__ not in PLAIN_LOOKUPS or hasattr(given, "__missing__"):
             warn_once(f"a step's callback gets a {type(given).__name__} as a plain dict, without its own lookups")
         return given.keys() == loaded.keys() and all(is_same(given[key], loaded[key]) for key in given)
     if isinstance(given, list | tuple) and isinstance(loaded, list | tuple):
@@ -223,6 +228,9 @@ def is_same(given: Any, loaded: Any) -> bool:
         return (
             has_same_state and given.model_fields_set == loaded.model_fields_set and is_same(dict(given), dict(loaded))
         )
+    if name_zone(given) == FOLD and given == loaded and not loaded.fold:
+        warn_once("a step's callback gets a time of a model without its `fold`, so an hour early: use times in UTC")
+        return True
     return bool(given == loaded) and name_zone(given) == name_zone(loaded)
 
 

@@ -1,6 +1,7 @@
 """Participants that are Flask views."""
 
 import functools
+import inspect
 from collections.abc import Callable
 from typing import Any
 
@@ -9,7 +10,7 @@ import flask
 from . import Refused, Request
 from ._call import read_wsgi_target
 from ._error_responses import read_status
-from ._handler import FinalResponse, Handler, find_request_position, wrap_view
+from ._handler import FinalResponse, Handler, wrap_view
 from ._handler_scope import get_handler_scope, watch_wsgi_call
 from ._propagation import REFUSAL_HEADER
 
@@ -74,6 +75,14 @@ flask.Flask.dispatch_request = _dispatch_with_handler  # type: ignore[method-ass
 flask.Flask.finalize_request = _check_response  # type: ignore[method-assign,assignment]
 
 
+def _find_request_position(view: Callable[..., Any]) -> int | None:
+    """The index of the argument that is the request, or None if the view takes no positional one."""
+    kinds = (inspect.Parameter.KEYWORD_ONLY, inspect.Parameter.VAR_KEYWORD)
+    if all(one.kind in kinds for one in inspect.signature(view, follow_wrapped=False).parameters.values()):
+        return None
+    return int(next(iter(inspect.signature(view).parameters), "") == "self")
+
+
 def participant(view: Callable[..., Any]) -> Callable[..., Any]:
     """Call the view with the request for the guard as its first argument.  `Refused` becomes the response.
 
@@ -81,7 +90,7 @@ def participant(view: Callable[..., Any]) -> Callable[..., Any]:
     A guarded block on a session commits when the view has returned a successful response, and otherwise rolls back.
     """
     deciding_view = wrap_view(view, lambda: Handler(_describe_response))
-    position = find_request_position(view)
+    position = _find_request_position(view)
 
     @functools.wraps(view)
     def respond(*args: Any, **kwargs: Any) -> Any:
