@@ -5,7 +5,6 @@
  * snapshot gives 40001, not a wrong answer. */
 #include <libpq-fe.h>
 
-#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -139,7 +138,13 @@ static int pq_put(void *db, const struct assent_guard_call *call, enum assent_gu
     int rc = run(db, sql, 4, values, &answer, result);
     if (rc != ASSENT_OK)
         return rc;
-    assert(PQntuples(answer) == 1);
+    if (PQntuples(answer) != 1) {
+        PQclear(answer);
+        snprintf(result->detail, sizeof result->detail,
+                 "a trigger or rule on %s diverts its rows, which hides repetitions: remove it",
+                 branch_table(call));
+        return ASSENT_CORRUPT;
+    }
     row_read(answer, row);
     row->found = strcmp(PQgetvalue(answer, 0, 2), "1") != 0;
     PQclear(answer);

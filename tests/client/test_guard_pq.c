@@ -113,6 +113,24 @@ static void the_commit_is_not_asynchronous(void **state)
     PQfinish(conn);
 }
 
+static void a_table_that_diverts_its_rows_is_refused(void **state)
+{
+    (void)state;
+    struct assent_guard_call call;
+    struct assent_guard_result result;
+    PGconn *conn = connect_pq();
+    assert_int_equal(create_pq(conn, NULL, NULL, &result), ASSENT_OK);
+    assert_int_equal(assent_guard_call_init(&call, "tcc", "diverted", "01", "try"), ASSENT_OK);
+    exec_pq(conn, "begin");
+    exec_pq(conn, "create function divert() returns trigger language plpgsql as 'begin return null; end'");
+    exec_pq(conn, "create trigger divert before insert on " ASSENT_GUARD_BRANCH_TABLE
+                  " for each row execute function divert()");
+    assert_int_equal(assent_guard_pq_branch(conn, &call, &result), ASSENT_CORRUPT);
+    assert_non_null(strstr(result.detail, "diverts its rows"));
+    exec_pq(conn, "rollback");
+    PQfinish(conn);
+}
+
 int main(void)
 {
     const struct guard_sql pq = {
@@ -133,6 +151,7 @@ int main(void)
     };
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_killed_session_is_unreachable),
                                        cmocka_unit_test(a_failed_transaction_is_not_entered),
+                                       cmocka_unit_test(a_table_that_diverts_its_rows_is_refused),
                                        cmocka_unit_test(the_commit_is_not_asynchronous)};
     guard_server_start(&server, GUARD_SERVER_POSTGRESQL);
     int failures = guard_sql_run(&pq);
