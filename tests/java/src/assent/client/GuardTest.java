@@ -11,6 +11,8 @@ import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
@@ -19,6 +21,8 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.logging.Level;
+import java.util.logging.Logger;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
@@ -211,6 +215,38 @@ class GuardTest {
             connection.commit();
             throw new Guard.Refusal("sold out");
         })).getMessage().contains("was committed before its work had finished"));
+        assertTrue(assertThrows(SQLException.class, () -> handle(url, "refusing-hidden", "action", (connection, call) -> {
+            connection.commit();
+            connection.close();
+            throw new Guard.Refusal("sold out");
+        })).getMessage().contains("was committed before its work had finished"));
+    }
+
+    @Test
+    void aTableThatMayLoseOrDivertItsRowsIsReported() throws Exception {
+        databases();
+        JdbcTemplate jdbc = new JdbcTemplate(World.plain(World.POSTGRESQL));
+        jdbc.execute("create schema diverted; create unlogged table diverted.assent_branch (like assent_branch including all)");
+        Guard guard = Guard.unsigned(World.plain(World.POSTGRESQL + (World.POSTGRESQL.contains("?") ? "&" : "?")
+                + "currentSchema=diverted"));
+        List<String> warnings = new ArrayList<>();
+        Logger log = Logger.getLogger("assent.client");
+        Level level = log.getLevel();
+        try {
+            log.setLevel(Level.WARNING);
+            log.setFilter(entry -> warnings.add(Arrays.toString(entry.getParameters())));
+            assertTrue(guard.consumeMessage("credits", name -> "first", NOTHING));
+            assertTrue(warnings.toString().contains("is unlogged"), warnings.toString());
+            jdbc.execute("create function diverted.divert() returns trigger language plpgsql as 'begin return null; end';"
+                    + "create trigger divert before insert on diverted.assent_branch for each row "
+                    + "execute function diverted.divert()");
+            assertTrue(assertThrows(SQLException.class, () -> guard.consumeMessage("credits", name -> "first", NOTHING))
+                    .getMessage().contains("diverts its rows"));
+        } finally {
+            log.setFilter(null);
+            log.setLevel(level);
+            jdbc.execute("drop schema diverted cascade");
+        }
     }
 
     @ParameterizedTest

@@ -19,6 +19,7 @@ import assent.spring.StarterTest.Account;
 import assent.test.LossyProxy;
 import assent.test.World;
 import com.fasterxml.jackson.annotation.JsonIgnore;
+import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.annotation.JsonUnwrapped;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.PropertyNamingStrategies;
@@ -246,13 +247,13 @@ class OutboxTest {
 
     private static List<String> collectWarnings(Class<?> pool, String resource, BiConsumer<DataSource, Outbox> work) {
         List<String> warnings = new ArrayList<>();
-        Logger log = Logger.getLogger("assent.spring");
+        List<Logger> logs = List.of(Logger.getLogger("assent.spring"), Logger.getLogger("assent.jta"));
         try (ConfigurableApplicationContext context = StarterTest.start(pool, "assent.nodes=" + World.NODES,
-                "assent.outbox-resource=" + resource, "logging.level.assent.spring=warn")) {
-            log.setFilter(entry -> warnings.add(entry.getMessage() + Arrays.toString(entry.getParameters())));
+                "assent.outbox-resource=" + resource, "logging.level.assent.spring=warn", "logging.level.assent.jta=warn")) {
+            logs.forEach(log -> log.setFilter(one -> warnings.add(one.getMessage() + Arrays.toString(one.getParameters()))));
             work.accept(context.getBean(DataSource.class), context.getBean(Outbox.class));
         } finally {
-            log.setFilter(null);
+            logs.forEach(log -> log.setFilter(null));
         }
         return warnings;
     }
@@ -276,6 +277,13 @@ class OutboxTest {
     record Price(long cents) {
     }
 
+    @JsonTypeInfo(use = JsonTypeInfo.Id.CLASS)
+    interface Line {
+    }
+
+    record Charge(long cents) implements Line {
+    }
+
     static final class Bill {
         @JsonUnwrapped
         public final Price goods = new Price(30);
@@ -287,15 +295,17 @@ class OutboxTest {
     void aPayloadWhoseJsonLacksAPartCausesAWarning() {
         Refund paid = new Refund();
         paid.cents = 30;
-        List<Object> complete = List.of(new Refund(), Map.of("price", new Price(30)), List.of(1, 2), "text");
+        List<Object> complete = List.of(new Refund(), Map.of("price", new Price(30)), List.of(1, 2), "text",
+                new Line[] {new Charge(1)}, new Charge(1));
         List<Object> incomplete = List.of(Map.of("refunds", List.of(paid)), new Basket(), new Bill(),
-                Map.of("cents", CompletableFuture.completedFuture(30)));
+                Map.of("cents", CompletableFuture.completedFuture(30)), List.of(new Charge(1)));
         for (List<Object> payloads : List.of(complete, incomplete)) {
             List<String> warnings = collectWarnings(OwnPool.class, "bank-a", (pool, outbox) -> commit(
                     new JdbcTransactionManager(pool), () -> Stream.concat(complete.stream(), payloads.stream())
                             .forEach(payload -> outbox.send(url, key, payload))));
-            assertEquals(payloads == complete ? List.of() : List.of("field cents", "field discount", "name twice", "this Future"),
-                    warnings.stream().map(text -> text.replaceAll(".*(field \\w+|name twice|this Future).*", "$1")).toList());
+            assertEquals(payloads == complete ? "" : "field cents,field discount,name twice,this Future,type id", String.join(",",
+                    warnings.stream().map(text -> text.replaceAll(".*(field \\w+|name twice|this Future|type id).*", "$1"))
+                            .toList()));
         }
     }
 
@@ -324,6 +334,23 @@ class OutboxTest {
                     jdbc.execute(rollsBack ? "rollback to bike" : "release savepoint bike");
                 }));
         assertEquals(!rollsBack, warnings.toString().contains("no row of account"), warnings.toString());
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void lastvalAfterAMessageCausesAWarning(boolean sendsLast) {
+        assertEquals(sendsLast, collectWarnings(OwnPool.class, "bank-a", (pool, outbox) -> {
+            JdbcTemplate jdbc = new JdbcTemplate(pool);
+            jdbc.execute("create sequence if not exists receipt start 1000000");
+            commit(new JdbcTransactionManager(pool), () -> {
+                outbox.send(url, null, 1);
+                jdbc.execute("select nextval('receipt')");
+                if (sendsLast) {
+                    outbox.send(url, null, 2);
+                }
+                assertEquals(sendsLast, jdbc.queryForObject("select LASTVAL()", Long.class) < 1000000);
+            });
+        }).toString().contains("lastval() follows"));
     }
 
     @Test

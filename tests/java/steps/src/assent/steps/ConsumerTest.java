@@ -42,6 +42,8 @@ import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.event.TransactionalEventListener;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** A consumer whose guard row and work would not commit together is reported, and a correct one is not. */
 class ConsumerTest {
@@ -199,6 +201,31 @@ class ConsumerTest {
                 }
                 connection.commit();
             }
+        }
+
+        /** Each action is "credit" or a method of the connection. */
+        public void consumeByHand(int account, String actions) throws SQLException {
+            try (Connection connection = jdbc.getDataSource().getConnection()) {
+                connection.setAutoCommit(false);
+                Guard.consume(connection, "credits", createId());
+                for (String action : actions.split(" ")) {
+                    switch (action) {
+                        case "commit" -> connection.commit();
+                        case "rollback" -> connection.rollback();
+                        case "restore" -> connection.setAutoCommit(true);
+                        default -> new JdbcTemplate(new SingleConnectionDataSource(connection, true)).update(CREDIT, account);
+                    }
+                }
+            }
+        }
+
+        public void afterCommit(Code callback) {
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void afterCommit() {
+                    Shop.run(callback);
+                }
+            });
         }
 
         public void consumeOnEarlierConnection(int account) throws SQLException {
@@ -394,6 +421,30 @@ class ConsumerTest {
             assertEquals(refuses ? 0 : hasJta ? 1 : 2, readBalance(database, account));
         }
 
+        void checkEndsByHand() {
+            int account = openAccount(database);
+            Code credit = () -> consumer.credit(account);
+            expectSilence(account, 4, () -> {
+                deliverInOwn(createId(), () -> List.of(credit, () -> consumer.afterCommit(NOTHING)).forEach(Shop::run), NOTHING);
+                for (String actions : List.of("credit credit commit restore", "credit", "credit rollback restore credit")) {
+                    consumer.consumeByHand(account, actions);
+                }
+            });
+            Trial warning = new Trial(consumer, database, false);
+            Map.of("credit commit credit rollback", "after it has committed", "credit restore", "setAutoCommit(true) commits")
+                    .forEach((actions, text) -> warning.expectReport(text, () -> {
+                        consumer.consume(createId(), credit, NOTHING);
+                        consumer.consumeByHand(account, actions);
+                    }));
+            warning.expectReport("an afterCommit callback of", () -> deliverInOwn(createId(), () -> {
+                credit.run();
+                consumer.afterCommit(() -> {
+                    throw new ArithmeticException();
+                });
+            }, NOTHING));
+            assertEquals(9, readBalance(database, account));
+        }
+
         /** The first message makes the library watch the thread's connections, as a listener's container would. */
         void checkLocalTransactions() {
             int account = openAccount(database);
@@ -554,6 +605,7 @@ class ConsumerTest {
                 trial.checkCaughtError();
             }
             trial.checkOtherConnections(hasJta);
+            trial.checkEndsByHand();
             if (!hasJta) {
                 trial.checkLateChange();
                 trial.checkLocalTransactions();

@@ -4,6 +4,7 @@ import static assent.steps.Service.POSTGRESQL;
 import static assent.steps.Service.openAccount;
 import static assent.steps.Service.readBalance;
 import static assent.steps.StepsTest.collectWarnings;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -15,9 +16,11 @@ import assent.client.Saga;
 import assent.client.Step;
 import assent.client.Tcc;
 import assent.jta.AssentJta;
+import assent.jta.internal.Jdbc;
 import assent.steps.Shop.Code;
 import jakarta.persistence.EntityManager;
 import java.lang.reflect.Field;
+import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.List;
@@ -30,6 +33,7 @@ import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.springframework.beans.factory.DisposableBean;
@@ -248,6 +252,45 @@ class ListenerTest {
                         throw new ArithmeticException();
                     }
                 })).getMessage().contains(text));
+    }
+
+    /** {@code later} says whether the database can be reached after the commit. */
+    @ParameterizedTest
+    @CsvSource({"true, true, COMMITTING", "false, true, ROLLED_BACK", "true, false, "})
+    void aSenderWhoseCommitFailsGetsItsOutcome(boolean commits, boolean later, String status) throws Exception {
+        Guard.unsigned(new DriverManagerDataSource(POSTGRESQL)).createTable();
+        boolean[] hasFailed = {false};
+        Guard guard = Guard.unsigned(new DriverManagerDataSource(POSTGRESQL) {
+            @Override
+            public Connection getConnection() throws SQLException {
+                if (hasFailed[0] && !later) {
+                    throw new SQLException("refused", "08001");
+                }
+                Connection connection = super.getConnection();
+                return hasFailed[0] ? connection : Jdbc.createProxy(Connection.class, (self, method, args) -> {
+                    hasFailed[0] |= method.getName().equals("commit");
+                    Object result = !hasFailed[0] || commits ? Jdbc.forward(connection, method, args) : null;
+                    if (hasFailed[0]) {
+                        connection.close();
+                        throw new SQLException("lost", "08006");
+                    }
+                    return result;
+                });
+            }
+        });
+        String xid = UUID.randomUUID().toString();
+        String url = "http://127.0.0.1:1/";
+        Executable send = () -> Service.CLIENT.message(xid).option("delayMs", 3_600_000).step(Step.of("credit", url, 1))
+                .submitWith(guard, url, (connection, call) -> { });
+        if (!later) {
+            assertThrows(OutcomeUnknownException.class, send);
+            return;
+        } else if (commits) {
+            assertDoesNotThrow(send);
+        } else {
+            assertThrows(SQLException.class, send);
+        }
+        assertEquals(status, Service.CLIENT.status(xid).status());
     }
 
     @ParameterizedTest

@@ -32,6 +32,7 @@ public final class Guard {
     private static final System.Logger LOG = System.getLogger("assent.client");
     /** The cluster's ids are UUIDs of version 8. */
     private static final Pattern MESSAGE_ID = Pattern.compile("[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}");
+    private static final Runnable NOTHING = () -> { };
     private static final int KEY_BYTES_MIN = 16;
     private static final int QUERY_WAIT_SECONDS = 2;
     private static final Set<DataSource> CHECKED_SOURCES =
@@ -139,7 +140,7 @@ public final class Guard {
             return answerQuery(call);
         }
         try {
-            Verdict verdict = run(call, effect, Objects.hash(target, Arrays.hashCode(body)));
+            Verdict verdict = run(call, effect, Objects.hash(target, Arrays.hashCode(body)), NOTHING);
             if (verdict == Verdict.CONFLICT) {
                 LOG.log(Level.ERROR, "Branch {0} of {1} got both a confirm and a cancel", call.branch(), call.xid());
             }
@@ -233,19 +234,20 @@ public final class Guard {
     }
 
     Verdict run(Call call, Effect effect) throws SQLException {
-        return run(call, effect, 0);
+        return run(call, effect, 0, NOTHING);
     }
 
-    private Verdict run(Call call, Effect effect, int requestHash) throws SQLException {
+    /** {@code beforeCommit} follows the last statement of work that has succeeded, unless JTA commits it. */
+    Verdict run(Call call, Effect effect, int requestHash, Runnable beforeCommit) throws SQLException {
         OutboxParent outer = OutboxParent.get();
         try {
-            return runTransaction(call, effect, requestHash);
+            return runTransaction(call, effect, requestHash, beforeCommit);
         } finally {
             OutboxParent.restore(outer);
         }
     }
 
-    private Verdict runTransaction(Call call, Effect effect, int requestHash) throws SQLException {
+    private Verdict runTransaction(Call call, Effect effect, int requestHash, Runnable beforeCommit) throws SQLException {
         return LocalTransaction.run(dataSource, (connection, fenced) -> {
             OutboxParent.enter(connection, call);
             GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);
@@ -254,8 +256,8 @@ public final class Guard {
                 try {
                     effect.apply(connection, call);
                 } catch (Refusal e) { // without a repetition or compensation, nothing else would notice an early commit
-                    if (!fenced && call.op().equals("action") && !connection.isClosed()) {
-                        rows.checkRollback(e);
+                    if (!fenced && call.op().equals("action")) {
+                        rows.checkRollback(e, dataSource);
                     }
                     throw e;
                 }
@@ -265,6 +267,7 @@ public final class Guard {
                     throw new SQLException("the effect has closed the guard's connection, which rolls its work back");
                 } else if (!fenced) {
                     rows.markFinished();
+                    beforeCommit.run();
                 }
             }
             return verdict;

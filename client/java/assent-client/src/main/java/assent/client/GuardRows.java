@@ -10,6 +10,7 @@ import java.sql.SQLFeatureNotSupportedException;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import javax.sql.DataSource;
 
 /** The guard rows of one call, as docs/reference/branch-identity.md specifies them. */
 final class GuardRows {
@@ -39,7 +40,7 @@ final class GuardRows {
             + " and " + DURABLE + " is not null";
     private static final Set<String> PRODUCTS = Set.of("PostgreSQL", "MariaDB", "MySQL");
     /** The hashes of their URLs, which may contain a password. */
-    private static final Set<Integer> KEYED_DATABASES = ConcurrentHashMap.newKeySet();
+    private static final Set<Integer> CHECKED_DATABASES = ConcurrentHashMap.newKeySet();
 
     /** {@code found} is false if the row did not exist before this call. {@code next} was read with it, or is null. */
     private record Row(int state, long token, boolean found, Row next) {
@@ -144,10 +145,21 @@ final class GuardRows {
     }
 
     /** Rolls a refused call back. Throws if it may have committed a part of its work, so that the cluster repeats it. */
-    void checkRollback(Throwable refusal) throws SQLException {
-        if (!LocalTransaction.rollBack(connection, refusal)) {
+    void checkRollback(Throwable refusal, DataSource source) throws SQLException {
+        if (connection.isClosed()) {
+            try (Connection other = source.getConnection()) {
+                GuardRows again = new GuardRows(other, call, scopedKey, 0);
+                again.shared = shared;
+                again.checkUnfinished(refusal);
+            }
+        } else if (LocalTransaction.rollBack(connection, refusal)) {
+            checkUnfinished(refusal);
+        } else {
             throw new SQLException("the rollback of a refused action has failed, so its work may have stayed", refusal);
         }
+    }
+
+    private void checkUnfinished(Throwable refusal) throws SQLException {
         Row found;
         try {
             found = execute("select state, token, 2 from assent_branch where xid = ? and branch = ? and state < 0",
@@ -219,6 +231,7 @@ final class GuardRows {
     }
 
     private void lock(int first) throws SQLException {
+        checkTable();
         if (scopedKey == null) {
             row = lockPlain(first, call.token());
         } else {
@@ -274,23 +287,27 @@ final class GuardRows {
         if (postgresql) {
             return execute(INSERT + OR_LOCK + ", " + DURABLE, state, token, key, call.branch());
         }
-        checkKey();
         // To read a new row that begins a page would also lock the gap before it.
         return run(PreparedStatement::getUpdateCount, UPSERT, state, token, key, call.branch()) == 1
                 ? new Row(state, token, false, null) : select(key, "calls");
     }
 
-    /** Without one, MySQL's upsert always inserts, so that every repetition would count as the first call. */
-    private void checkKey() throws SQLException {
+    /** Without a key, MySQL's upsert always inserts, so that every repetition would count as the first call. */
+    private void checkTable() throws SQLException {
         int database = Objects.hashCode(connection.getMetaData().getURL());
-        if (KEYED_DATABASES.contains(database)) {
+        if (CHECKED_DATABASES.contains(database)) {
             return;
         }
-        if (!hasRow("show index from assent_branch where Non_unique = 0 and Column_name = 'xid'") // a view has none
+        if (postgresql) {
+            if (hasRow("select 1 from pg_catalog.pg_class where oid = to_regclass('assent_branch') and relpersistence = 'u'")) {
+                CallSites.warnOnce("the table assent_branch is unlogged, so a repetition after a crash of PostgreSQL runs again. "
+                        + "Make it logged");
+            }
+        } else if (!hasRow("show index from assent_branch where Non_unique = 0 and Column_name = 'xid'") // a view has none
                 && !hasRow("select 1 from information_schema.views where table_name = 'assent_branch'")) {
             throw new SQLException("the table assent_branch lacks its primary key (xid, branch), as after a copy: add it");
         }
-        KEYED_DATABASES.add(database);
+        CHECKED_DATABASES.add(database);
     }
 
     private Row select(String key, String calls) throws SQLException {
@@ -306,8 +323,13 @@ final class GuardRows {
     private Row execute(String sql, Object... values) throws SQLException {
         return run(statement -> {
             ResultSet rows = statement.getResultSet();
-            return rows != null && rows.next() ? readRow(rows, 1, sql.equals(INSERT_BOTH) ? readRow(rows, 4, null) : null)
-                    : new Row(0, 0, false, null);
+            if (rows != null && rows.next()) {
+                return readRow(rows, 1, sql.equals(INSERT_BOTH) ? readRow(rows, 4, null) : null);
+            } else if (sql.contains(OR_LOCK)) {
+                throw new SQLException("a trigger or rule on assent_branch diverts its rows, which hides repetitions: remove it, "
+                        + "and use declarative partitions");
+            }
+            return new Row(0, 0, false, null);
         }, sql, values);
     }
 

@@ -7,6 +7,7 @@ import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.Map;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 
 /** Runs the guard's work in a transaction of its own, which has ended when the call returns. */
@@ -19,6 +20,13 @@ final class LocalTransaction {
     @FunctionalInterface
     interface Work<T> {
         T run(Connection connection, boolean fenced) throws SQLException;
+    }
+
+    /** It is added to the exception of a callback, as a suppressed one. */
+    static final class AlreadyCommitted extends Exception {
+        AlreadyCommitted() {
+            super("the transaction has committed before this failure of its callback", null, false, false);
+        }
     }
 
     private LocalTransaction() {
@@ -118,6 +126,10 @@ final class LocalTransaction {
         } catch (SQLException | RuntimeException e) {
             addSuppressed(cause, e);
         }
+    }
+
+    static boolean isOfCallback(Throwable error) {
+        return Stream.of(error.getSuppressed()).anyMatch(AlreadyCommitted.class::isInstance);
     }
 
     static void addSuppressed(Throwable cause, Throwable second) {

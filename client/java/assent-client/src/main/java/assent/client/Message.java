@@ -6,6 +6,7 @@ import java.sql.SQLException;
 import java.time.Duration;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /** A reliable message: calls that are retried until they succeed. */
 public final class Message {
@@ -43,7 +44,8 @@ public final class Message {
      * that commits. {@code queryUrl} must lead to {@link Guard#handle} on the same database: the cluster asks
      * there if this process fails in between. A repetition with the same xid skips work that has committed.
      *
-     * @throws OutcomeUnknownException if that query has decided otherwise than the local transaction
+     * @throws OutcomeUnknownException if the commit has failed and its outcome cannot be read, or if that query has decided
+     *     otherwise than the local transaction
      */
     public void submitWith(Guard guard, String queryUrl, Guard.Effect work) throws SQLException {
         Map<String, Object> prepare = new LinkedHashMap<>(fields);
@@ -53,15 +55,25 @@ public final class Message {
         if (prepared.path("status").asText().equals("ROLLED_BACK")) {
             throw new AssentException("TXN_DECIDED", "the message " + xid + " has been rolled back", null);
         }
+        AtomicBoolean isCommitting = new AtomicBoolean();
         try {
-            if (!guard.run(call, work).isSuccess()) {
+            if (!guard.run(call, work, 0, () -> isCommitting.set(true)).isSuccess()) {
                 throw new AssentException("TXN_DECIDED", "the message " + xid + " has been given up", null);
             }
         } catch (SQLException | RuntimeException e) {
             try { // the commit may have succeeded, here or in a concurrent repetition
-                decide(guard.hasCommitted(call));
+                boolean hasCommitted = guard.hasCommitted(call);
+                decide(hasCommitted);
+                if (hasCommitted && isCommitting.get() && !LocalTransaction.isOfCallback(e)) {
+                    LOG.log(Level.WARNING, "The work of the message " + xid + " has committed despite an error", e);
+                    return;
+                }
             } catch (SQLException unknown) {
                 e.addSuppressed(unknown);
+                if (isCommitting.get()) {
+                    throw new OutcomeUnknownException("the work of the message " + xid + " may have committed, and the query to "
+                            + "the sender decides. Repeat it only with the same xid", xid, null, e);
+                }
             } catch (OutcomeUnknownException contradiction) {
                 contradiction.addSuppressed(e);
                 throw contradiction;

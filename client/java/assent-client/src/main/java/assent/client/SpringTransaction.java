@@ -166,14 +166,16 @@ final class SpringTransaction {
         try {
             manager.commit(status);
         } catch (RuntimeException e) { // also a refusal by an after-commit callback, which comes too late
+            SQLException error = convert(e);
             if (committed.get()) {
+                error.addSuppressed(new LocalTransaction.AlreadyCommitted());
                 LOG.log(Level.ERROR, "An afterCommit callback has failed, but its effect and the guard rows have committed. A "
                         + "repetition of the call skips the effect, so the work of this and later callbacks is lost. Do it by "
                         + "hand, and send such work through the outbox", e);
             } else if (e instanceof Guard.Refusal) {
                 throw new SQLException("a Guard.Refusal during the commit is repeated like an error. Throw it in the effect", e);
             }
-            throw convert(e);
+            throw error;
         }
     }
 

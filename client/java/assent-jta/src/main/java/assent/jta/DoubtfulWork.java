@@ -44,7 +44,9 @@ public enum DoubtfulWork {
     /** A local transaction with guard rows or a message commits although a caught error has rolled it back. */
     CAUGHT_ERRORS,
     /** A transaction commits after {@code EntityManager.clear()} has dropped the change of an entity. */
-    CLEARED_ENTITIES;
+    CLEARED_ENTITIES,
+    /** The JSON of a message lacks a part of its payload. */
+    PAYLOADS;
 
     /** Not part of the API. Its name in a property. */
     public String formatName() {

@@ -304,6 +304,9 @@ final class Session implements InvocationHandler {
         Fence carried = prepared != null && branch != null ? branch.findCarriedFence() : null;
         Object result = carried != null ? driver.prepareStatement(Fence.prependDeclaration(prepared))
                 : forward(driver, method, args);
+        if (branch == null && used) { // otherwise the pool is restoring it
+            jta.framework().workerWrites().noteCall(null, name, args);
+        }
         if (result instanceof Statement statement && !name.equals("unwrap")) {
             int concurrency = prepared == null ? 1 : 2;
             boolean updatable = args != null && args.length > concurrency

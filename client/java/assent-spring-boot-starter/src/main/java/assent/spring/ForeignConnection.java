@@ -79,6 +79,7 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
                 LocalScope.find().noteSavepoint(call.equals("rollback"));
             }
         }
+        pools.workerWrites().noteCall(this, call, args);
         if (hasUncommittedWrite) {
             noteEnd(call, args);
         }

@@ -62,6 +62,11 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         public WriteRule findOwnRule() {
             return unguardedWrites.findRule();
         }
+
+        @Override
+        public void noteEnd(Object connection, String method) {
+            unguardedWrites.noteEnd(connection, method);
+        }
     }
 
     ForeignPools(ListableBeanFactory beans, AssentProperties properties) {

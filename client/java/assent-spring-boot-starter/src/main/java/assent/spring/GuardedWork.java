@@ -41,8 +41,9 @@ final class GuardedWork {
         /** That of the next statement and of the guard's latest. Null stands for a pool of assent, or one that is not watched. */
         private Object connection;
         private Object guardConnection;
-        /** The work of a delivery runs in a transaction without Spring, whose end is unknown. */
+        /** The work of the latest delivery runs or has run in a transaction without Spring. */
         private boolean isInPlainTransaction;
+        private boolean hasPlainEnd;
         private Work open;
 
         /** A joined request leaves its thread before its transaction ends. */
@@ -144,9 +145,21 @@ final class GuardedWork {
             hasLastCallback = true;
             watchesCallbacks = HAS_ENTITIES && SpringInternals.hasCallbacks();
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                private boolean isReached;
+
+                @Override
+                public void afterCommit() {
+                    isReached = true;
+                }
+
                 @Override
                 public void afterCompletion(int status) {
                     close();
+                    if (status == STATUS_COMMITTED && !isReached && !isEffect) { // the guard reports that of an effect
+                        doubts.warn(DoubtfulWork.CAUGHT_ERRORS, Refusal.NEVER, "an afterCommit callback of " + method + " has "
+                                + "failed after its guard row has committed, so a repetition skips the work of this and later "
+                                + "callbacks. Do it by hand, and send such work through the outbox");
+                    }
                     if (status == STATUS_COMMITTED) {
                         checkCommit();
                     }
@@ -253,6 +266,7 @@ final class GuardedWork {
             thread.listeners.addAll(entry.methods());
             thread.checksLeft = CHECKED_STATEMENTS;
             thread.isInPlainTransaction = entry.runs() && !hasEnd;
+            thread.hasPlainEnd = false;
         }
         if (entry.runs() && hasEnd && (thread.open == null || !thread.open.isCurrent())) {
             thread.open = new Work(entry, isWatched && entry.call().op().matches("action|try"));
@@ -276,18 +290,34 @@ final class GuardedWork {
         threads.get().connection = connection;
     }
 
+    /** {@code connection} is null if it belongs to a pool of assent. */
+    void noteEnd(Object connection, String method) {
+        ThreadState thread = threads.get();
+        if (!thread.isInPlainTransaction || thread.hasPlainEnd || connection != thread.guardConnection) {
+            return;
+        }
+        thread.hasPlainEnd = true;
+        if (method.equals("rollback")) {
+            thread.checksLeft = 0; // the listener may record its failure
+        } else if (method.equals("setAutoCommit")) {
+            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, Refusal.NEVER, "setAutoCommit(true) commits the guard row of a message, even "
+                    + "after a failure, so a redelivery skips the work that is missing. Call commit() or rollback() first");
+        }
+    }
+
     /** Call it for every statement. Returns the rule that applies unless a handler has one, or null. */
     WriteRule findRule() {
         ThreadState thread = threads.get();
         Object connection = thread.connection;
         thread.connection = null;
+        boolean isPlain = thread.isInPlainTransaction && connection == thread.guardConnection;
         if (OwnSql.find() == OwnSql.GUARD) {
             thread.hasSeenGuard = true;
             thread.guardConnection = connection;
             return null;
         } else if (thread.findOpen() != null) {
             return thread.open.findRule(connection);
-        } else if (thread.checksLeft == 0 || thread.isInPlainTransaction && connection == thread.guardConnection) {
+        } else if (thread.checksLeft == 0 || isPlain && !thread.hasPlainEnd) {
             return null;
         }
         thread.checksLeft--;
@@ -295,8 +325,14 @@ final class GuardedWork {
         return StackWalker.getInstance().walk(frames -> Stream.concat(
                         Stream.ofNullable(TransactionSynchronizationManager.getCurrentTransactionName()),
                         frames.map(GuardEntry::nameMethod)).filter(thread.listeners::contains).findFirst())
-                .map(method -> createRule.apply(method + " writes outside the guard's transaction, or although the guard has "
-                        + "skipped the message. A redelivery repeats that write. Make it only as part of the guarded work"))
+                .map(method -> isPlain ? createLateRule(method) : createRule.apply(method + " writes outside the guard's "
+                        + "transaction, or although the guard has skipped the message. A redelivery repeats that write. Make it "
+                        + "only as part of the guarded work"))
                 .orElse(null);
+    }
+
+    private WriteRule createLateRule(String method) {
+        return () -> doubts.warn(DoubtfulWork.LISTENER_WRITES, Refusal.NEVER, method + " writes after it has committed the guard "
+                + "row. If that write fails, a redelivery skips it. Commit once, after all work of the message");
     }
 }

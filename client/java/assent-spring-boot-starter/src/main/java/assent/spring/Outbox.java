@@ -46,7 +46,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     private final DataSource dataSource;
     private final JdbcTemplate jdbc;
     private final DoubtPolicy doubts = new DoubtPolicy(LOG);
-    private final PayloadCheck payloads = new PayloadCheck();
+    private final PayloadCheck payloads = new PayloadCheck(doubts);
     private volatile ApplicationContext context;
     private volatile Unlocked unlocked = Unlocked.WARN;
     private volatile SingletonSupplier<Function<Object, String>> json = SingletonSupplier.of(() -> Payload::writeJson);

@@ -1,5 +1,9 @@
 package assent.spring;
 
+import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy;
+import assent.jta.internal.DoubtPolicy.Refusal;
+import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.core.JsonFactory;
 import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.core.JsonToken;
@@ -16,10 +20,10 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.stream.Stream;
 import org.springframework.beans.BeanUtils;
+import org.springframework.core.annotation.AnnotationUtils;
 import org.springframework.util.ReflectionUtils;
 import org.springframework.util.StringUtils;
 
@@ -41,9 +45,13 @@ final class PayloadCheck {
         }
     };
 
-    private final Set<String> warned = ConcurrentHashMap.newKeySet();
+    private final DoubtPolicy doubts;
 
     private record Member(Field field, String name, boolean isOverlooked) {
+    }
+
+    PayloadCheck(DoubtPolicy doubts) {
+        this.doubts = doubts;
     }
 
     /** Returns {@code json}. */
@@ -61,6 +69,7 @@ final class PayloadCheck {
             }
             return json;
         }
+        checkTypeIds(payload, json);
         List<Object> parts = new ArrayList<>(List.of(payload));
         try {
             for (int i = 0; i < Math.min(parts.size(), OBJECTS_MAX); i++) {
@@ -70,6 +79,19 @@ final class PayloadCheck {
             LOG.log(Level.DEBUG, "Cannot examine a payload", e);
         }
         return json;
+    }
+
+    /** Only a field or an array tells Jackson the declared type of its elements. */
+    private void checkTypeIds(Object payload, String json) {
+        Collection<?> elements = payload.getClass().getClassLoader() != null ? List.of()
+                : payload instanceof Map<?, ?> map ? map.values() : payload instanceof Collection<?> all ? all : List.of();
+        elements.stream().limit(OBJECTS_MAX).filter(Objects::nonNull).forEach(element -> {
+            JsonTypeInfo type = AnnotationUtils.findAnnotation(element.getClass(), JsonTypeInfo.class);
+            String name = type == null ? null : type.property().isEmpty() ? type.use().getDefaultPropertyName() : type.property();
+            if (name != null && type.include() == JsonTypeInfo.As.PROPERTY && !json.contains('"' + name + '"')) {
+                warn(element, "lacks its type id, because the payload is a collection or map. Send a record or an array");
+            }
+        });
     }
 
     /** Adds its members to {@code parts}. A library's collection stays unread, because that might load it. */
@@ -119,10 +141,7 @@ final class PayloadCheck {
     }
 
     private void warn(Object part, String finding) {
-        String text = "the JSON of a payload's " + part.getClass().getName() + " " + finding;
-        if (warned.add(text)) {
-            LOG.log(Level.WARNING, "This may be a mistake: {0}", text);
-        }
+        doubts.warn(DoubtfulWork.PAYLOADS, Refusal.NEVER, "the JSON of a payload's " + part.getClass().getName() + " " + finding);
     }
 
     /** A mapper may have another naming strategy. */

@@ -68,6 +68,10 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         guardedWork.noteConnection(connection);
     }
 
+    void noteEnd(Object connection, String method) {
+        guardedWork.noteEnd(connection, method);
+    }
+
     void noteBean(Object bean) {
         guardedWork.noteBean(bean);
     }

@@ -46,6 +46,7 @@ public final class StatementWatch {
      */
     public Object execute(WriteRule rule, Consumer<SQLException> failBranch, Method method, String sql, Execution execution)
             throws Throwable {
+        LastValue.check(connection, sql);
         if (rule == null || isControl(sql)) {
             return execution.run();
         }

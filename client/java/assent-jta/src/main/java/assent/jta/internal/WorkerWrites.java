@@ -154,6 +154,10 @@ public final class WorkerWrites {
         default WriteRule findOwnRule() {
             return null;
         }
+
+        /** It has ended a local transaction with this method of a connection, which is null for a pool of assent. */
+        default void noteEnd(Object connection, String method) {
+        }
     }
 
     /** With {@code prefixes} of thread names, no other thread can write unless its work is known to be independent. */
@@ -183,6 +187,14 @@ public final class WorkerWrites {
     public void noteTransaction() {
         if (findOrigin() == INDEPENDENT) {
             CallThreads.noteCall();
+        }
+    }
+
+    /** The thread has called a method of a connection that is no branch. */
+    public void noteCall(Object connection, String method, Object[] args) {
+        if (args == null ? method.equals("commit") || method.equals("rollback")
+                : method.equals("setAutoCommit") && (Boolean) args[0]) {
+            calls.noteEnd(connection, method);
         }
     }
 

@@ -1,0 +1,35 @@
+package assent.jta.internal;
+
+import assent.client.internal.OwnSql;
+import java.lang.System.Logger.Level;
+import java.sql.Connection;
+import java.util.Locale;
+
+/** On PostgreSQL a message draws its position from a sequence, and nothing can restore the session's {@code lastval()}. */
+final class LastValue {
+    /** The identity hash of the connection on which the thread has sent a message and drawn no other value, or null. */
+    private static final ThreadLocal<Integer> SENDER = new ThreadLocal<>();
+    private static final System.Logger LOG = System.getLogger("assent.jta");
+    private static volatile boolean hasWarned;
+
+    private LastValue() {
+    }
+
+    /** Call it for each statement. */
+    static void check(Connection connection, String sql) {
+        if (hasWarned || sql == null) {
+            return;
+        } else if (OwnSql.find() == OwnSql.OTHER && sql.startsWith("insert into") && sql.contains("xid_prefix")) {
+            SENDER.set(System.identityHashCode(connection));
+        } else if (OwnSql.find() == null && SENDER.get() != null && SENDER.get() == System.identityHashCode(connection)) {
+            String text = sql.toLowerCase(Locale.ROOT);
+            if (text.contains("lastval(")) {
+                hasWarned = true;
+                LOG.log(Level.WARNING, "This may be a mistake: {0}", "lastval() follows a send(), and returns the position of "
+                        + "that message. Use RETURNING or currval()");
+            } else if (text.contains("insert") || text.contains("nextval(")) {
+                SENDER.remove();
+            }
+        }
+    }
+}
