@@ -10,6 +10,9 @@ import pytest
 import sqlalchemy
 import stacks
 from django.db import transaction
+from psycopg2 import connect
+from psycopg2.extras import RealDictCursor
+from psycopg2.pool import SimpleConnectionPool
 from stacks import enter, expect_report
 from test_guard import make_request
 
@@ -485,6 +488,9 @@ def test_each_way_to_write_through_another_connection_is_reported(run_consumer, 
             await other.execute(f"create or replace procedure {name}() {update if name == 'credit' else 'do 1'}")
             await stacks.resolve((await stacks.resolve(other.handle.cursor())).callproc(name))
 
+        async def query(sql):
+            other.handle.query(sql)
+
         async def copy(sql):
             async with enter(other.handle.cursor().copy(sql)) as stream:
                 await stacks.resolve(stream.write("") if "stdin" in sql else stream.read())
@@ -503,6 +509,8 @@ def test_each_way_to_write_through_another_connection_is_reported(run_consumer, 
             ways += [(copy, "copy account from stdin", "logged"), (copy, "copy (select 1 where false) to stdout", "")]
         else:
             ways = [(call, "credit", "logged"), (call, "idle", "")]
+        if layer.driver in ("pymysql", "mysqlclient"):
+            ways += [(query, update, "logged"), (query, update + " and false", "")]
         for write, text, report in ways:
             with expect_report(report, "not part of it", caplog):
                 async with consume(guard, layer, secrets.token_hex(8)):
@@ -511,6 +519,32 @@ def test_each_way_to_write_through_another_connection_is_reported(run_consumer, 
         await other.close()
 
     assert run_consumer(test) > 0
+
+
+@DJANGO
+def test_a_write_on_a_new_connection_of_psycopg2_is_reported(run_consumer, caplog):
+    async def test(layer, guard, account):
+        update = f"update account set balance = balance + 1 where id = '{account}'"
+        for factory, (sql, report) in itertools.product([None, RealDictCursor], [("select 1", ""), (update, "logged")]):
+            with expect_report(report, "not part of it", caplog):
+                async with consume(guard, layer, secrets.token_hex(8)):
+                    with contextlib.closing(connect(layer.server.dsn, cursor_factory=factory)) as other, other:
+                        other.cursor().execute(sql)
+
+    assert run_consumer(test) == 2
+
+
+@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Driver, "psycopg2", "postgresql")], ids=str)
+def test_a_connection_of_getconn_returns_to_its_pool(run_consumer):
+    async def test(layer, guard, account):
+        pool = SimpleConnectionPool(1, 1, layer.server.dsn)
+        for is_first in True, False:
+            with guard.enter(pool.getconn, make_request("try", account)) as call:
+                assert call.first == is_first
+        assert not pool.getconn().closed
+        pool.closeall()
+
+    run_consumer(test)
 
 
 @pytest.mark.parametrize("stack", [stack for stack in DRIVERS if stacks.is_async(stack.driver)], ids=str)

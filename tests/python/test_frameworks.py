@@ -115,6 +115,22 @@ def test_a_failed_flush_in_a_branch_raises_its_own_error(assent_client, bank, in
     Stack(stacks.Session, ("psycopg", "pymysql")[index], server.name).run(server, test)
 
 
+@pytest.mark.parametrize("index", [0, 1])
+def test_a_listener_may_use_a_session_that_has_joined_earlier_or_later(assent_client, bank, index):
+    engines = [sqlalchemy.create_engine(server.url, creator=server.connect) for server in bank.servers]
+    with orm.Session(engines[0]) as first, orm.Session(engines[1]) as second, assent_client.transaction(wait=90) as tx:
+        def credit(*_):
+            (second, first)[index].get(Account, bank.account).balance += 30
+
+        for server, session in zip(bank.servers, (first, second)):
+            tx.join(server.name, session)
+        sqlalchemy.event.listen(debited := (first, second)[index], "before_flush", credit)
+        debited.get(Account, bank.account).balance -= 30
+    assert [server.balance(bank.account) for server in bank.servers] == [[70, 130], [130, 70]][index]
+    for engine in engines:
+        engine.dispose()
+
+
 def test_after_commit_of_a_session_over_several_databases(assent_client, bank):
     engine, seen = sqlalchemy.create_engine(bank.servers[0].url), []
 

@@ -243,13 +243,10 @@ def test_a_message_after_a_rollback_by_the_driver_is_reported(run, caplog):
     run(test)
 
 
-@pytest.mark.parametrize("run", [stack for stack in STACKS if not stacks.is_async(stack.driver) and "2" not in stack.driver],
-                         ids=str, indirect=True)
+@pytest.mark.parametrize("run", [stack for stack in STACKS if stack.driver in ("pymysql", "mysqlclient")], ids=str, indirect=True)
 def test_a_message_that_the_driver_commits_is_reported(run, caplog):
     async def test(sender):
         for method, status in [("commit", "COMMITTED"), ("begin", "COMMITTED"), ("cursor", "ROLLED_BACK")]:
-            if method == "begin" and sender.layer.server.name == "postgresql":
-                continue
             with stacks.expect_report("logged" * (method != "cursor"), "the driver's connection has ended", caplog):
                 with contextlib.suppress(KeyError):
                     async with sender.begin():
@@ -280,7 +277,10 @@ def test_a_message_beside_a_change_of_a_detached_object_is_reported(run, postgre
                     if balance:
                         await resolve(getattr(session, method)(row))
             assert postgresql.balance(account) == balance
-        assert await sender.list_outcomes() == ["COMMITTED"] * 4
+        with stacks.expect_report("", "belongs to no session", caplog):  # an earlier transaction has changed it
+            async with sender.begin():
+                await sender.send("paid")
+        assert await sender.list_outcomes() == ["COMMITTED"] * 5
 
     run(test)
 
@@ -491,6 +491,16 @@ def test_closing_a_session_that_is_a_savepoint_is_reported(assent_client, resour
                 getattr(session, end)()
             outer.commit()
         assert assent_client.state(xid, wait=100).status == status
+
+
+def test_two_sessions_may_send_on_one_connection(assent_client, resources, receiver, caplog):
+    for server in resources:
+        outbox = assent.Outbox(assent_client, server.name)
+        with stacks.expect_report("", "has ended", caplog), open_session(server) as outer:
+            sessions = [orm.Session(outer.connection()) for _ in range(2)]
+            xids = [outbox.send(session, receiver.url, 1) for session in sessions]
+            outer.commit()
+        assert [assent_client.state(xid, wait=100).status for xid in xids] == ["COMMITTED"] * 2
 
 
 @pytest.mark.filterwarnings("ignore")
@@ -896,10 +906,10 @@ def test_a_consumer_handles_each_id_once(request, name):
         with pytest.raises(KeyError):
             consume({"id": message_id}, fails=True)
         assert consume([("trace", None), ("id", message_id.encode())])
-        assert not consume({"id": message_id})
+        assert not consume({"id": message_id}) and not consume({"id": memoryview(message_id.encode())})
         assert consume({"id": message_id}, "shipping")
         assert consume({"id": message_id, "Assent-Message-Id": message_id + "-2"})
         assert not consume({"id": "another", "Assent-Message-Id": message_id + "-2"})
-        for headers in None, {"id": ""}, {"id": "x" * 129}, [("id", None)]:
+        for headers in None, {"id": ""}, {"id": "x" * 129}, [("id", None)], {"id": 7}:
             with pytest.raises(ValueError, match="`id`"):
                 consume(headers)

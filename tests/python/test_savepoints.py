@@ -397,6 +397,17 @@ def test_a_write_through_a_connection_of_the_pool(run_test, caplog):
 
 
 @pytest.mark.parametrize("stack", SESSIONS[1:], ids=str)
+def test_a_block_may_borrow_an_asynchronous_raw_connection(run_test):
+    async def test(layer, caller):
+        async with caller.client.transaction():
+            connection = await layer.engine.raw_connection()
+            assert layer.engine.pool.checkedout() == 1
+            await sqlalchemy.util.greenlet_spawn(connection.close)
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("stack", SESSIONS[1:], ids=str)
 def test_a_task_that_changes_a_session_after_its_block(run_test, stack, caplog):
     async def test(layer, caller):
         async def change(amount):

@@ -466,6 +466,7 @@ class Fares(django.db.models.Manager):
 
 class Fare(django.db.models.Model):
     objects = Fares()
+    unscoped = django.db.models.Manager()
 
     class Meta:
         app_label = "fares"
@@ -488,7 +489,8 @@ TARIFF = Tariff()
 
 @pytest.mark.parametrize("undo, report", [
     (lambda session: Fare.objects.update(), "logged"), (lambda session: TARIFF.find_surge(), "logged"),
-    (lambda session: Tariff.find_peak(), "logged"), (lambda session: TARIFF.find_base(), "")])
+    (lambda session: Tariff.find_peak(), "logged"), (lambda session: TARIFF.find_base(), ""),
+    (lambda session: Fare.unscoped.update(), "")])
 def test_a_method_that_reads_an_unlisted_context_variable_is_logged(sqlite, caplog, undo, report):
     def change(session):
         session.execute(sqlalchemy.text("update account set balance = 1"))

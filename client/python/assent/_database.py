@@ -165,13 +165,13 @@ class Database:
         return False
 
     def _replace_method(self, name: str, replacement: Callable[..., Any], owner: object = None) -> None:
-        """Until `restore_methods()`, and where the driver's class permits it.  The first argument is the method."""
+        """Until `_restore_methods()`, and where the driver's class permits it.  The first argument is the method."""
         owner = self.connection if owner is None else owner
         if hasattr(owner, name) and hasattr(owner, "__dict__"):
             self._replaced.append((owner, name, vars(owner).get(name)))
             vars(owner)[name] = functools.partial(replacement, getattr(owner, name))
 
-    def restore_methods(self) -> None:
+    def _restore_methods(self) -> None:
         if self._is_observed:
             self._is_observed = False
             observers.pop(id(self.connection), None)
@@ -180,16 +180,6 @@ class Database:
             del vars(owner)[name]  # mysqlclient refuses to delete an attribute
             if method is not None:
                 vars(owner)[name] = method
-
-    def watch_commits(self, report: Callable[[], None]) -> None:
-        """Until `restore_methods()`, in a transaction that a framework has begun.  MySQL's begin() commits too."""
-
-        def call(method: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
-            report()
-            return method(*args, **options)
-
-        for name in "begin", "commit":
-            self._replace_method(name, call)
 
     def is_working(self) -> bool:
         return not self._is_ending and not self.is_closed()
@@ -270,12 +260,12 @@ class Database:
     async def begin_discarding(self) -> None:
         """What the application writes until `end_discarding()` is not committed."""
         await self.execute("savepoint assent_repeat")
-        self.restore_methods()
+        self._restore_methods()
         self._replace_method("commit", lambda _: resolve(None) if self.is_async else None)
 
     async def end_discarding(self) -> bool:
         """False: the application has ended the transaction, and a new one is open."""
-        self.restore_methods()
+        self._restore_methods()
         try:
             await self.execute("rollback to savepoint assent_repeat")
             return True
@@ -346,7 +336,7 @@ class Database:
     async def release(self, reset: Callable[[], Awaitable[object]] | None = None) -> bool:
         """Call `reset` and restore the connection, or close it and return False.  Never raises an Exception."""
         self._is_ending = True
-        self.restore_methods()
+        self._restore_methods()
         try:
             with shield(), contextlib.suppress(Exception):
                 await self.end_work()

@@ -34,17 +34,18 @@ def list_references(function: types.FunctionType) -> list[Any]:
             values.append(cell.cell_contents)
     modules = [vars(value) for value in values if issubclass(type(value), types.ModuleType)]
     values += [module.get(name) for module in modules for name in function.__code__.co_names]
-    return values + [method for value in values for method in list_methods(value, function.__code__.co_names)]
+    kinds = {id(kind := value if issubclass(type(value), type) else type(value)): kind for value in values}
+    return values + [method for kind in kinds.values() for method in list_methods(kind, function.__code__.co_names)]
 
 
-def list_methods(value: object, names: Sequence[str]) -> list[Any]:
-    """Those of a class or object that have one of the names.  A model of Django adds those of its managers."""
-    kind = typing.cast(type, value) if issubclass(type(value), type) else type(value)
+def list_methods(kind: Any, names: Sequence[str]) -> list[Any]:
+    """Those that have one of the names.  A model of Django adds those of the managers that have one."""
     is_model = type(kind).__module__ == "django.db.models.base"
     managers = getattr(vars(kind).get("_meta"), "managers", ()) if is_model else ()
-    owners = kind, *map(type, managers)
-    members = (inspect.getattr_static(owner, name, None) for owner in owners for name in (*names, "get_queryset"))
-    return [one.__func__ if type(one) in (classmethod, staticmethod) else one for one in members if one is not None]
+    owners = kind, *(type(manager) for manager in managers if manager.name in names)
+    bases = [vars(base) for owner in owners for base in owner.__mro__]
+    members = (base[name] for base in bases for name in (*names, "get_queryset") if name in base)
+    return [one.__func__ if type(one) in (classmethod, staticmethod) else one for one in members]
 
 
 def is_thread_local(value: object) -> bool:

@@ -1,13 +1,15 @@
 """Notices the writes that an application makes with a driver itself, on a connection other than those of its block.
 
 The frameworks' connections have hooks of their own.  Whether such a write commits is unknown, so it only causes a
-warning.  The classes of psycopg2 and sqlite3 cannot be changed, so only a consumer's own connection, and one from the
-pool of an engine, is watched.
+warning.  The classes of psycopg2 and sqlite3 cannot be changed, so a consumer's own connection is watched, and one of
+psycopg2 that a block opens or takes from an engine's pool.
 """
 
+import contextlib
 import functools
 import inspect
 import sys
+import types
 from collections.abc import Callable
 from typing import Any
 
@@ -15,7 +17,7 @@ from ._call_sites import check_consumer_write, consumers
 from ._database import list_classes
 from ._foreign import has_written
 from ._local import Local, enlisted
-from ._missed_rows import get_outside_transaction
+from ._missed_rows import ENDED_BY_DRIVER, get_outside_transaction, transactions
 from ._scope import REMEDY, Block, Scope, current, is_incidental, skipped_delivery, warn_once
 from ._sql_text import has_writing_clause, read_start
 from ._unseen_writes import WRITE
@@ -23,6 +25,7 @@ from ._unseen_writes import WRITE
 # By module: its classes, whose methods run the application's statements.
 CLASSES = {
     "psycopg": ("Cursor", "AsyncCursor"),
+    "psycopg2.extras": ("DictCursor", "NamedTupleCursor", "RealDictCursor"),
     "pymysql.cursors": ("Cursor",),
     "MySQLdb.cursors": ("BaseCursor",),
     "aiomysql.cursors": ("Cursor",),
@@ -31,6 +34,7 @@ CLASSES = {
 }
 METHODS = "execute", "executemany", "callproc", "copy"
 ASYNCPG_METHODS = *METHODS, "fetch", "fetchrow", "fetchval", "fetchmany", "copy_to_table", "copy_records_to_table"
+EMPTY_RESULTS = "UPDATE 0", "DELETE 0"
 WRAPPERS = ("psycopg", "pymysql", "MySQLdb", "aiomysql", "asyncpg", "assent._psycopg_hooks", __name__)
 OTHER_CONNECTION = (
     "a block writes through a driver's connection that is not part of it, so no rollback undoes that write and a "
@@ -65,7 +69,7 @@ def is_write(owner: Any, method: str, sql: object, result: object) -> bool:
         return True
     if hasattr(owner, "rowcount"):
         return has_written(owner, sql)
-    return bool(WRITE.match(read_start(str(sql)))) and result not in ("UPDATE 0", "DELETE 0")
+    return bool(WRITE.match(read_start(str(sql)))) and not (type(result) is str and result in EMPTY_RESULTS)
 
 
 def check_statement(owner: Any, method: str, sql: object, result: object) -> None:
@@ -108,7 +112,8 @@ def wrap_method(original: Callable[..., Any]) -> Callable[..., Any]:
 
     async def execute_async(owner: Any, /, *args: Any, **options: Any) -> Any:
         result = await original(owner, *args, **options)
-        check_statement(owner, original.__name__, next(iter(args), ""), result)
+        with contextlib.suppress(Exception):  # another task has closed the connection, but the statement has run
+            check_statement(owner, original.__name__, next(iter(args), ""), result)
         return result
 
     is_async = any(map(inspect.iscoroutinefunction, (original, inspect.unwrap(original))))
@@ -119,8 +124,26 @@ def wrap_method(original: Callable[..., Any]) -> Callable[..., Any]:
 def watch_module(name: str) -> None:
     for kind in (getattr(sys.modules[name], one) for one in CLASSES[name]):
         for method in ASYNCPG_METHODS if "asyncpg" in name else METHODS:
-            if hasattr(kind, method):
+            if method in vars(kind):
                 setattr(kind, method, wrap_method(getattr(kind, method)))
+
+
+@functools.cache
+def watch_commits(kind: type) -> None:
+    """Of a class of connections to MariaDB and MySQL, whose begin() commits too."""
+
+    def wrap(original: Callable[..., Any]) -> Callable[..., Any]:
+        @functools.wraps(original)
+        def end(connection: Any, /, *args: Any, **options: Any) -> Any:
+            if id(connection) not in enlisted and (known := transactions.get(id(connection))) and known.has_message:
+                warn_once(ENDED_BY_DRIVER)
+            return original(connection, *args, **options)
+
+        return end
+
+    for name in "begin", "commit":
+        if hasattr(kind, name) and not inspect.iscoroutinefunction(original := getattr(kind, name)):
+            setattr(kind, name, wrap(original))
 
 
 @functools.lru_cache(maxsize=100)
@@ -154,8 +177,48 @@ def check_consumer(local: Local) -> None:
             check_consumer_write("a driver's connection")
 
 
+@functools.cache
+def watch_psycopg2(module: Any) -> None:
+    """Its `connect()` may have been imported by name, and calls this private function."""
+    original = module._connect
+
+    def connect(*args: Any, **options: Any) -> Any:
+        connection = original(*args, **options)
+        if isinstance(current.get(), Block) and is_direct_call():
+            watch_cursors(connection)
+        return connection
+
+    module._connect = connect
+
+
+@functools.cache
+def watch_queries(kind: Any) -> None:
+    """Of a class of connections to MariaDB and MySQL, on which `query()` runs a statement without a cursor."""
+    original = kind.query
+
+    @functools.wraps(original)
+    def query(connection: Any, sql: Any, /, *args: Any, **options: Any) -> Any:
+        result = original(connection, sql, *args, **options)
+        if (
+            isinstance(current.get(), Block)
+            and id(connection) not in enlisted
+            and type(sql) is str
+            and WRITE.match(read_start(sql))
+        ):
+            cursor = types.SimpleNamespace(connection=connection, rowcount=connection.affected_rows(), description=None)
+            check_statement(cursor, "query", sql, result)
+        return result
+
+    kind.query = query
+
+
 def watch_drivers() -> None:
     """Those that the application has imported."""
+    if hasattr(psycopg2 := sys.modules.get("psycopg2"), "_connect"):
+        watch_psycopg2(psycopg2)
+    for name in "pymysql.connections", "MySQLdb.connections":
+        if kind := getattr(sys.modules.get(name), "Connection", None):
+            watch_queries(kind)
     for name, classes in CLASSES.items():
         if hasattr(sys.modules.get(name), classes[-1]):  # another thread may still be importing it
             watch_module(name)

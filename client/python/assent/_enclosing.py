@@ -5,15 +5,12 @@ import functools
 import sys
 from collections.abc import Callable, Sequence
 from types import ModuleType
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ._blocking import is_blocking
 from ._errors import Error
 from ._handler_scope import HandlerScope
 from ._scope import Block, current, install_framework_hooks, install_hooks, warn_once
-
-if TYPE_CHECKING:
-    pass
 
 
 def check_inner_block(name: str) -> Callable[[], None]:

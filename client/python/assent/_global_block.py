@@ -6,7 +6,7 @@ import sys
 import threading
 import time
 from collections.abc import AsyncIterator, Mapping
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from ._blocking import is_blocking
 from ._database import NO_COMMIT
@@ -30,9 +30,6 @@ from ._transaction import (
     Role,
 )
 from ._transport import Transport
-
-if TYPE_CHECKING:
-    pass
 
 PARENT_WRITE = (
     "a nested transaction() has rolled back, but what it wrote on a connection of its parent commits: put a savepoint "

@@ -82,8 +82,10 @@ def find_message_id(headers: Headers) -> object:
 
 def parse_delivery(found: object, consumer: str) -> Call:
     """A broker's message counts as an action whose xid is its id."""
-    text = found.decode() if isinstance(found, bytes) else found
-    if not isinstance(text, str):
+    text = bytes(found).decode() if isinstance(found, bytes | bytearray | memoryview) else found
+    if text is not None and not isinstance(text, str):
+        raise ValueError(f"the header `id` or `Assent-Message-Id` must be text or bytes, not {type(text).__name__}")
+    if text is None:
         raise ValueError("the message has no header `id` or `Assent-Message-Id`, which would reveal a repetition")
     if text in ("None", "null", "undefined"):
         warn_once(f"a message has the id {text!r}, so all later ones with that id are skipped: give each its own")

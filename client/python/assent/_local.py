@@ -335,8 +335,9 @@ class Local:
             return self.has_hidden_write
         return self._earlier_changes is None or self.database.count_changes() != self._earlier_changes
 
-    def check_flushed(self) -> None:
-        """Fail if the framework has changes that were made after `flush()`."""
+    def has_pending_changes(self) -> bool:
+        """Of the framework, which `flush()` would write."""
+        return False
 
     def has_hooks(self) -> bool:
         return False
@@ -425,7 +426,10 @@ async def open_owned(connect: Callable[[], Any]) -> Local:
         opened = connect()
         if is_connection(opened) or not (hasattr(opened, "__aenter__") or hasattr(opened, "__enter__")):
             connection = await resolve(opened)
-            stack.push_async_callback(wrap_connection(connection).discard)
+            if put_back := getattr(getattr(connect, "__self__", None), "putconn", None):  # a pool's getconn()
+                stack.push_async_callback(lambda: resolve(put_back(connection)))
+            else:
+                stack.push_async_callback(wrap_connection(connection).discard)
         elif hasattr(opened, "__aenter__"):
             connection = await stack.enter_async_context(opened)
         else:

@@ -89,11 +89,18 @@ def forget_transaction(driver: object) -> None:
     transactions.pop(id(driver), None)
 
 
+def forget_message(driver: object) -> None:
+    """The framework ends its transaction."""
+    if known := transactions.get(id(driver)):
+        known.has_message = known.has_drawn_position = False
+
+
 def check_lastval(driver: object, sql: object) -> None:
+    """Only the first statement after a send counts, because any may draw another value."""
     if (known := transactions.get(id(driver))) and known.has_drawn_position:
-        if "lastval(" in (text := str(sql).lower()):
+        known.has_drawn_position = False
+        if "lastval(" in str(sql).lower():
             warn_once(LASTVAL)
-        known.has_drawn_position = "insert" not in text and "nextval(" not in text
 
 
 def is_inserting_in_bulk(driver: Any) -> bool:

@@ -20,11 +20,11 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 from ._blocking import is_blocking, make_blocking, run
 from ._call import Call
 from ._database import Database, list_classes
-from ._driver_writes import watch_drivers
+from ._driver_writes import watch_commits, watch_drivers
 from ._enclosing import check_sent_messages
 from ._errors import Error, OutcomeUnknown
 from ._local import enlisted
-from ._missed_rows import ENDED_BY_DRIVER, MissedRows, get_outside_transaction
+from ._missed_rows import MissedRows, forget_message, get_outside_transaction
 from ._mysql import MySql
 from ._outbox_message import Message, create_message
 from ._outbox_prepared import Prepared, Preparer, requeue_all, submit_all
@@ -76,15 +76,13 @@ class Pending:
         self.unstamped: dict[str, list[str]] = {}  # xids by table
         self.prepared: list[Prepared] = []
         self._requeued = 0
-        if id(database.connection) not in enlisted:
-            database.watch_commits(lambda: warn_once(ENDED_BY_DRIVER))
 
     def has_last_step(self) -> bool:
         return bool(self.unstamped) or any(message.has_key for message in self.prepared[self._requeued :])
 
     def check_commit(self, hooks: str, own: object) -> None:
         """Call it before the commit.  The other transactions of a block's thread may be part of that block."""
-        self.database.restore_methods()
+        forget_message(self.database.connection)
         if (self.tables or self.prepared) and id(self.database.connection) not in enlisted:
             check_sent_messages(hooks, own)
             known = get_outside_transaction(self.database.connection)
@@ -104,9 +102,7 @@ class Pending:
 
     async def after_end(self) -> None:
         """Never raises an Exception."""
-        self.database.restore_methods()
-        known = get_outside_transaction(self.database.connection)
-        known.has_message = known.has_drawn_position = False
+        forget_message(self.database.connection)
         for outbox, table in self.tables.items():
             outbox._notify_leader(table)
         await submit_all(self.prepared)
@@ -347,7 +343,10 @@ class AsyncOutbox(BaseOutbox):
                 sender.watch_updates(self._report_skipped_update)
             await sender.flush()
         await check_transaction(sender)
-        get_outside_transaction(sender.database.connection).has_message = isinstance(sender.database, MySql)
+        if isinstance(sender.database, MySql):
+            get_outside_transaction(sender.database.connection).has_message = True
+            kind: type = type(sender.database.connection)
+            watch_commits(kind)
         pending = sender.get_pending()
         if local := enlisted.get(id(sender.database.connection)):
             local.before_commit[pending] = pending.before_commit

@@ -20,10 +20,11 @@ from ._database import list_classes
 from ._drivers import wrap_connection
 from ._errors import Error
 from ._local import enlisted
+from ._missed_rows import forget_message
 from ._outbox import Pending
 from ._outbox_unlocked import ASSIGNMENTS, LOCKING_READ, get_assignments, watch_flushes
 from ._scope import log, warn_once
-from ._sqlalchemy_drops import check_last_detached
+from ._sqlalchemy_drops import check_last_detached, last_detached
 from ._sqlalchemy_internals import autoflush
 
 T = TypeVar("T")
@@ -85,8 +86,7 @@ def take_pending(connection: Connection) -> list[Pending]:
 @event.listens_for(Engine, "begin")
 def forget_messages(connection: Connection) -> None:
     """Those of a transaction that has rolled back."""
-    for pending in take_pending(connection):
-        pending.database.restore_methods()
+    take_pending(connection)
     get_info(connection).pop(LOCKING_READS, None)
     get_info(connection)[ONLY_MESSAGES] = True
 
@@ -101,6 +101,8 @@ def record_write(connection: Connection, cursor: Any, sql: str, values: object, 
 
 @event.listens_for(Engine, "rollback")
 def record_loss(connection: Connection) -> None:
+    for pending in get_info(connection).get(PENDING, ()):
+        forget_message(pending.database.connection)
     if get_info(connection).pop(ONLY_MESSAGES, False):
         lost.update(connection.info.get(PENDING, ()))
 
@@ -144,6 +146,8 @@ def release_messages(session: Session, transaction: SessionTransaction) -> None:
     if transaction.parent is not None:
         return
     session.info.pop(ASSIGNMENTS, None)
+    if last_detached.get():
+        last_detached.set(None)
     is_reused, session.info[REUSED] = REUSED in session.info, True
     if not (pending := session.info.pop(PENDING, None)):
         return
@@ -188,7 +192,7 @@ class SessionSender:
     def _find_savepoint(self) -> object:
         """The one that stands for the session's transaction, if that is certain."""
         is_nested = (
-            self._session.join_transaction_mode.endswith("savepoint") and not self._session.in_nested_transaction()
+            self._session.join_transaction_mode == "create_savepoint" and not self._session.in_nested_transaction()
         )
         return self._connection.get_nested_transaction() if is_nested else None
 

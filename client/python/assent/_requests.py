@@ -2,7 +2,7 @@
 
 import contextlib
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from . import _json
 from ._blocking import shield
@@ -12,9 +12,6 @@ from ._scope import (
 )
 from ._state import State, fetch_state, limit_wait_ms, parse_state
 from ._transport import Transport
-
-if TYPE_CHECKING:
-    pass
 
 # The limit for a request whose failure changes no outcome.
 REPORT_SECONDS = 3.0

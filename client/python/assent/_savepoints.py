@@ -48,7 +48,7 @@ CAUGHT = (
 class Effect:
     """Something that a block has done."""
 
-    kind: Kind | Literal["write", "foreign write", "statement", "failed statement"]
+    kind: Kind | Literal["write", "foreign write", "statement", "failed statement", "change"]
     description: str
     connection: object = None  # whose rollback undoes it: the framework's, if there is one
     is_undone: bool = False
@@ -151,7 +151,8 @@ def has_only_counted_writes(block: Block, connection: object) -> bool:
 def has_work(block: Block) -> bool:
     """On any connection, or in a step or another service."""
     return bool(block.outside_write) or any(
-        effect.kind not in ("statement", "failed statement") and not effect.is_undone for effect in block.effects[-1]
+        effect.kind in ("step", "request", "write", "foreign write") and not effect.is_undone
+        for effect in block.effects[-1]
     )
 
 

@@ -275,9 +275,8 @@ class SessionLocal(ConnectionLocal):
         finally:
             self._is_flushing = False
 
-    def check_flushed(self) -> None:
-        if has_pending_changes(self._session):
-            raise Error("CONFLICT", "a hook changed a session that was already flushed: join that session last")
+    def has_pending_changes(self) -> bool:
+        return has_pending_changes(self._session)
 
     def has_hooks(self) -> bool:
         return has_after_commit(self._session)

@@ -20,7 +20,7 @@ NAMES = "attribute_names"
 DROPPED = "{} has dropped the change of an object, but its block commits: flush first, or expire() that object"
 
 
-# The state of the last detached object that was changed outside any block.
+# The state of the last detached object that was changed outside any block, until a session's transaction ends.
 last_detached: contextvars.ContextVar[weakref.ref[Any] | None] = contextvars.ContextVar("assent_detached", default=None)
 
 

@@ -151,8 +151,9 @@ def watch_raw_connection(engine: Engine, pooled: Any) -> None:
 
 
 def is_called_by_sqlalchemy() -> bool:
-    """Of the function that calls this one."""
-    return str(sys._getframe(2).f_globals.get("__name__")).startswith("sqlalchemy.")
+    """Of the function that calls this one.  In a greenlet, it may have no caller."""
+    caller = sys._getframe(1).f_back
+    return caller is not None and str(caller.f_globals.get("__name__")).startswith("sqlalchemy.")
 
 
 open_raw_connection = Engine.raw_connection

@@ -37,7 +37,7 @@ WRITERS_MAX = 8
 CLOSED = "a session was closed with changes that it had not committed: call commit(), or rollback() to discard them"
 LATE = "a task has changed a session after its block had ended, and nothing has committed that: await it in the block"
 UNFLUSHED = (
-    "a savepoint has rolled back, but an object of another session was changed inside it, and that change is written: "
+    "a savepoint has rolled back, but an object of another session was changed inside it, and may still be written: "
     "set a savepoint in each session"
 )
 UNCOMMITTED = (
@@ -206,7 +206,7 @@ def note_change(session: Session, *instance: object) -> None:
         watch = vars(transaction)[WATCH] = SessionWatch(scope, session, transaction)
         watch.span = Span([], "")  # its rollback may be that of a whole branch
     if watch is not None and watch.change is None:
-        watch.change = Effect("statement", "", session)
+        watch.change = Effect("change", "")
         record_effect(scope, watch.change)
 
 

@@ -12,7 +12,7 @@ A branch is registered before its work begins, so the cluster knows every branch
 import contextlib
 import secrets
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self
 
 from ._blocking import is_blocking, is_in_event_loop, make_blocking, run, shield, sleep
@@ -272,9 +272,17 @@ class BaseTransaction:
         if self._escape:
             raise self._record_escape(self._escape)
 
+    def _order_flushes(self) -> Iterator[Member]:
+        """A hook of a session with changes may use another session, or join one.  A flush ends a session's work."""
+        flushed: set[str] = set()
+        while waiting := [member for member in self._members if member.branch not in flushed]:
+            member = next((one for one in waiting if one.local.has_pending_changes()), waiting[0])
+            yield member
+            flushed.add(member.branch)
+
     async def _flush(self, is_nested: bool) -> None:
         self._check_escape(is_flushed=False)  # or the flush itself would commit
-        for member in self._members:
+        for member in self._order_flushes():
             if member.local.is_working:
                 await member.local.flush()
             if is_nested and self._scope.is_joined and (hooks := member.local.take_hooks()):
@@ -282,8 +290,8 @@ class BaseTransaction:
             if is_nested and member.local.has_hooks():
                 raise Error("UNSUPPORTED", HOOKS)
         self._is_open = False
-        for member in self._members:  # a hook of one session may have changed another
-            member.local.check_flushed()
+        if any(member.local.has_pending_changes() for member in self._members):
+            raise Error("CONFLICT", "a hook changed a session that was already flushed: join that session last")
         await self._scope.check_servers()
 
     def _check_failures(self) -> None:

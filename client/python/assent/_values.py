@@ -25,7 +25,7 @@ LISTS: dict[object, type] = {
     collections.abc.Iterable: list,
 }
 MAPPINGS = (dict, collections.abc.Mapping)
-PLAIN_LOOKUPS = (dict.__getitem__, types.MappingProxyType.__getitem__)
+PLAIN_LOOKUPS = (dict.__getitem__, types.MappingProxyType.__getitem__, collections.UserDict.__getitem__)
 # It takes the place of the zone in the second of two equal local times, when the clocks go back.
 FOLD = "fold"
 # The members of a pydantic model that has unset fields.  Their values are stored too, because a default may vary.
