@@ -203,7 +203,7 @@ class ConsumerTest {
             }
         }
 
-        /** Each action is "credit" or a method of the connection. */
+        /** Each action is "credit", "lookup" or a method of the connection. */
         public void consumeByHand(int account, String actions) throws SQLException {
             try (Connection connection = jdbc.getDataSource().getConnection()) {
                 connection.setAutoCommit(false);
@@ -212,6 +212,13 @@ class ConsumerTest {
                     switch (action) {
                         case "commit" -> connection.commit();
                         case "rollback" -> connection.rollback();
+                        case "lookup" -> {
+                            try (Connection other = jdbc.getDataSource().getConnection()) {
+                                other.setAutoCommit(false);
+                                new JdbcTemplate(new SingleConnectionDataSource(other, true)).execute("select 1");
+                                other.commit();
+                            }
+                        }
                         case "restore" -> connection.setAutoCommit(true);
                         default -> new JdbcTemplate(new SingleConnectionDataSource(connection, true)).update(CREDIT, account);
                     }
@@ -426,7 +433,8 @@ class ConsumerTest {
             Code credit = () -> consumer.credit(account);
             expectSilence(account, 4, () -> {
                 deliverInOwn(createId(), () -> List.of(credit, () -> consumer.afterCommit(NOTHING)).forEach(Shop::run), NOTHING);
-                for (String actions : List.of("credit credit commit restore", "credit", "credit rollback restore credit")) {
+                for (String actions : List.of("credit lookup credit commit restore", "credit",
+                        "credit rollback restore credit")) {
                     consumer.consumeByHand(account, actions);
                 }
             });

@@ -267,8 +267,10 @@ public final class Guard {
                     throw new SQLException("the effect has closed the guard's connection, which rolls its work back");
                 } else if (!fenced) {
                     rows.markFinished();
-                    beforeCommit.run();
                 }
+            }
+            if (!fenced && verdict.isSuccess()) {
+                beforeCommit.run();
             }
             return verdict;
         });

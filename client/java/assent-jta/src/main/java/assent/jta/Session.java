@@ -74,6 +74,8 @@ final class Session implements InvocationHandler {
     private long connectionId;
     private boolean changedBySql;
     private boolean used;
+    /** Outside a branch. */
+    private boolean hasGuardRow;
     private boolean opaque;
     private boolean exposed;
     private boolean changedSchema;
@@ -236,6 +238,7 @@ final class Session implements InvocationHandler {
         unsentBatches.clear();
         changedBySql = false;
         used = false;
+        hasGuardRow = false;
         opaque = false;
         exposed = false;
         changedSchema = false;
@@ -304,7 +307,7 @@ final class Session implements InvocationHandler {
         Fence carried = prepared != null && branch != null ? branch.findCarriedFence() : null;
         Object result = carried != null ? driver.prepareStatement(Fence.prependDeclaration(prepared))
                 : forward(driver, method, args);
-        if (branch == null && used) { // otherwise the pool is restoring it
+        if (hasGuardRow) {
             jta.framework().workerWrites().noteCall(null, name, args);
         }
         if (result instanceof Statement statement && !name.equals("unwrap")) {
@@ -427,6 +430,7 @@ final class Session implements InvocationHandler {
             return forward(statement, method, args);
         }
         used = true;
+        hasGuardRow |= branch == null && OwnSql.find() == OwnSql.GUARD;
         ServerWrites.Execution execution = () -> forward(statement, method, args);
         if (branch != null && branch.isVoting()) {
             return branch.execute(text, statement, () -> run(statement, execution::run));

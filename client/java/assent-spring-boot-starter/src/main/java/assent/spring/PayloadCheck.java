@@ -65,7 +65,8 @@ final class PayloadCheck {
             }
         } catch (IOException e) {
             if (String.valueOf(e.getMessage()).startsWith("Duplicate")) {
-                warn(payload, "has a name twice, and most readers keep only its last value. Give @JsonUnwrapped a prefix");
+                warn(payload, "has a name twice, and most readers keep only its last value. Check @JsonUnwrapped and "
+                        + "@JsonAnyGetter");
             }
             return json;
         }

@@ -7,7 +7,7 @@ import java.util.Locale;
 
 /** On PostgreSQL a message draws its position from a sequence, and nothing can restore the session's {@code lastval()}. */
 final class LastValue {
-    /** The identity hash of the connection on which the thread has sent a message and drawn no other value, or null. */
+    /** The identity hash of the connection on which the thread has just sent a message, or null. */
     private static final ThreadLocal<Integer> SENDER = new ThreadLocal<>();
     private static final System.Logger LOG = System.getLogger("assent.jta");
     private static volatile boolean hasWarned;
@@ -15,20 +15,18 @@ final class LastValue {
     private LastValue() {
     }
 
-    /** Call it for each statement. */
+    /** Call it for each statement. Only the first after a send counts, because any may draw another value. */
     static void check(Connection connection, String sql) {
         if (hasWarned || sql == null) {
             return;
         } else if (OwnSql.find() == OwnSql.OTHER && sql.startsWith("insert into") && sql.contains("xid_prefix")) {
             SENDER.set(System.identityHashCode(connection));
         } else if (OwnSql.find() == null && SENDER.get() != null && SENDER.get() == System.identityHashCode(connection)) {
-            String text = sql.toLowerCase(Locale.ROOT);
-            if (text.contains("lastval(")) {
+            SENDER.remove();
+            if (sql.toLowerCase(Locale.ROOT).contains("lastval(")) {
                 hasWarned = true;
                 LOG.log(Level.WARNING, "This may be a mistake: {0}", "lastval() follows a send(), and returns the position of "
                         + "that message. Use RETURNING or currval()");
-            } else if (text.contains("insert") || text.contains("nextval(")) {
-                SENDER.remove();
             }
         }
     }
