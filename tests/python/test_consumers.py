@@ -4,6 +4,8 @@ import contextlib
 import dataclasses
 import itertools
 import secrets
+import subprocess
+import sys
 
 import httpx
 import pytest
@@ -11,7 +13,7 @@ import sqlalchemy
 import stacks
 from django.db import transaction
 from psycopg2 import connect
-from psycopg2.extras import RealDictCursor
+from psycopg2.extras import RealDictConnection, RealDictCursor
 from psycopg2.pool import SimpleConnectionPool
 from stacks import enter, expect_report
 from test_guard import make_request
@@ -532,6 +534,42 @@ def test_a_write_on_a_new_connection_of_psycopg2_is_reported(run_consumer, caplo
                         other.cursor().execute(sql)
 
     assert run_consumer(test) == 2
+
+
+def test_a_connection_of_psycopg2_that_precedes_the_first_block_is_watched(postgresql):
+    program = f"""if True:
+        import io, sqlite3, assent, psycopg2
+        other, own, guard = psycopg2.connect({postgresql.dsn!r}), sqlite3.connect(":memory:"), assent.Guard(key=None)
+        guard.create_table(own)
+        with guard.consume(own, {{"id": "1"}}, consumer="credits"):
+            other.cursor().copy_expert("copy account to stdout", io.StringIO())
+            assent._scope.log.warning("read")
+            other.cursor().copy_from(io.StringIO("copied\\t0"), "account")"""
+    log = subprocess.run([sys.executable, "-c", program], check=True, capture_output=True, text=True, timeout=90).stderr
+    assert log.startswith("read\na block writes through a driver's connection that is not part of it")
+
+
+@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Driver, "psycopg2", "postgresql")], ids=str)
+def test_a_connection_of_psycopg2_keeps_its_kind_of_rows(run_consumer):
+    async def test(layer, guard, account):
+        with contextlib.closing(connect(layer.server.dsn, connection_factory=RealDictConnection)) as connection:
+            for message_id in "1", "2":
+                with guard.consume(connection, {"id": account + message_id}, consumer="credits"), connection.cursor() as cursor:
+                    cursor.execute("update account set balance = balance + 1 where id = %s returning id", [account])
+                    assert cursor.fetchone() == {"id": account}
+
+    assert run_consumer(test) == 2
+
+
+@pytest.mark.parametrize("stack", [stack for stack in DRIVERS if stack.server == "mariadb"], ids=str)
+def test_a_session_of_mariadb_may_have_the_mode_of_oracle(run_consumer):
+    async def test(layer, guard, account):
+        await layer.execute("set sql_mode = oracle")
+        for _ in range(2):
+            async with consume(guard, layer, account) as is_first:
+                await layer.add(account, int(is_first))
+
+    assert run_consumer(test) == 1
 
 
 @pytest.mark.parametrize("stack", [stacks.Stack(stacks.Driver, "psycopg2", "postgresql")], ids=str)

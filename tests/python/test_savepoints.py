@@ -213,7 +213,7 @@ def test_psycopg2s_other_cursors(run_test, mariadb, caplog):
     async def test(layer, caller):
         mariadb.run("insert into account values (%s, 0)", [caller.account])
         with contextlib.closing(mariadb.connect()) as other:
-            for factory, report in (OwnCursor, ""), (None, "logged"):
+            for factory, report in (OwnCursor, ""), (PlainCursor, "logged"):
                 _scope.call_stacks.clear()
                 with layer.handle.cursor(cursor_factory=factory), expect_report(report, "hides the statements", caplog):
                     with caller.client.transaction(strict=True) as tx:

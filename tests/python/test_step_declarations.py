@@ -68,10 +68,14 @@ class Service:
     def work(self, session):
         pass
 
+    async def __call__(self, session):
+        pass
+
 
 @pytest.mark.parametrize("function, options, message", [
     (generate, {}, "generator"), (contextlib.contextmanager(generate), {}, "generator"), (work_async, {}, "must be synchronous"),
     (undo, {"compensate": work_async}, "both be async"), (Service.work, {}, "is a method"),
+    (undo, {"compensate": Service()}, "both be async"),
     (staticmethod(undo), {}, "must be functions"), (take_session, {}, "route's decorator above"),
     (take_no_session, {}, "first parameter"), (lambda: None, {}, "first parameter"),
     (lambda session, *items: None, {}, "passed by name"), (lambda session, result: None, {}, "rename the parameter result"),
@@ -195,6 +199,7 @@ FAITHFUL = [(BERLIN, datetime.datetime), (datetime.timedelta(days=-3, microsecon
             (Patch(), Patch), (Patch(orders={"a": [Order(Price=1), Order(Price=1, extra=None)]}), Patch),
             (None, int | None), (True, bool), (2**80, int), (0.1, float), (1e300, float), (5, float), ("é\"\\😀", str),
             (Decimal("19.90"), Decimal), (ID, uuid.UUID), (NOW, datetime.datetime), (NOW.date(), datetime.date),
+            ([1], typing.Collection[int]), ({1}, typing.AbstractSet[int]), ({"a": 1}, typing.MutableMapping[str, int]),
             (Colour.RED, Colour), ([Line(Decimal(1), Line(Decimal(2)))], list[Line]), ({1: ID}, dict[int, uuid.UUID]),
             (Order(Price="1.10"), Order), ((1, "a"), tuple[int, str]), ((1,), tuple[int]), ((ID, ID), tuple[uuid.UUID, ...]),
             ({1, 2}, set[int]), (Point(Decimal(1)), Point), ({"id": ID}, Row), ("a", typing.Literal["a"]),

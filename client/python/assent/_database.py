@@ -274,7 +274,7 @@ class Database:
                 raise
         with contextlib.suppress(Exception):  # SQLite refuses it without a transaction
             await self.execute("rollback")
-        await self.execute("begin")
+        await self.execute("start transaction" if self.KINDS else "begin")
         return False
 
     async def verify(self) -> None:

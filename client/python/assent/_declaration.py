@@ -90,7 +90,7 @@ class Function:
         self._inner = inspect.unwrap(function)
         if inspect.isgeneratorfunction(self._inner) or inspect.isasyncgenfunction(self._inner):
             raise TypeError(f"{self.name} is a generator, whose code would run after the step's commit")
-        self.is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(self._inner)
+        self.is_async = any(map(inspect.iscoroutinefunction, (function, self._inner, type(function).__call__)))
         signature = inspect.signature(function)
         parameters = list(signature.parameters.values())
         if parameters and parameters[0].name in ("self", "cls"):

@@ -1,12 +1,13 @@
 """Notices the writes that an application makes with a driver itself, on a connection other than those of its block.
 
 The frameworks' connections have hooks of their own.  Whether such a write commits is unknown, so it only causes a
-warning.  The classes of psycopg2 and sqlite3 cannot be changed, so a consumer's own connection is watched, and one of
-psycopg2 that a block opens or takes from an engine's pool.
+warning.  The classes of psycopg2 and sqlite3 cannot be changed.  The connections of the first get another class of
+cursors, and of the second only a consumer's own connection is watched.
 """
 
 import contextlib
 import functools
+import gc
 import inspect
 import sys
 import types
@@ -14,10 +15,11 @@ from collections.abc import Callable
 from typing import Any
 
 from ._call_sites import check_consumer_write, consumers
-from ._database import list_classes
 from ._foreign import has_written
 from ._local import Local, enlisted
 from ._missed_rows import ENDED_BY_DRIVER, get_outside_transaction, transactions
+from ._postgresql import Psycopg2
+from ._psycopg_hooks import PSYCOPG2_METHODS
 from ._scope import REMEDY, Block, Scope, current, is_incidental, skipped_delivery, warn_once
 from ._sql_text import has_writing_clause, read_start
 from ._unseen_writes import WRITE
@@ -62,8 +64,8 @@ def is_direct_call() -> bool:
 
 
 def is_write(owner: Any, method: str, sql: object, result: object) -> bool:
-    if method.startswith("copy"):  # psycopg's has not begun yet
-        return method != "copy" or "stdin" in str(sql).lower()
+    if method.startswith("copy"):  # these two also read
+        return method not in ("copy", "copy_expert") or "stdin" in str(sql).lower()
     is_postgresql = hasattr(owner, "statusmessage") or not hasattr(owner, "rowcount")  # which counts no rows of a CALL
     if has_writing_clause(sql) or (is_postgresql and read_start(str(sql), 4) == "call"):
         return True
@@ -148,16 +150,16 @@ def watch_commits(kind: type) -> None:
 
 @functools.lru_cache(maxsize=100)
 def derive_watched_cursor(base: type) -> type:
-    methods = {name: wrap_method(getattr(base, name)) for name in ("execute", "executemany")}
-    return base if hasattr(base, "_assent") else type(base.__name__, (base,), methods | {"_assent": None})
+    methods = {name: wrap_method(getattr(base, name)) for name in PSYCOPG2_METHODS}
+    return type(base.__name__, (base,), methods)
 
 
-def watch_cursors(connection: Any) -> None:
-    """Those that a connection of psycopg2 opens from now on."""
-    if ("psycopg2", "connection") in list_classes(connection) and isinstance(
-        base := connection.cursor_factory, type | None
-    ):
-        connection.cursor_factory = derive_watched_cursor(base or sys.modules["psycopg2.extensions"].cursor)
+def watch_cursors(connection: Any) -> Any:
+    """Those that a connection of psycopg2 opens from now on.  A subclass of connections may choose its own."""
+    extensions = sys.modules["psycopg2.extensions"]
+    if type(connection) is extensions.connection and connection.cursor_factory is None:
+        connection.cursor_factory = derive_watched_cursor(extensions.cursor)
+    return connection
 
 
 def watch_consumer(local: Local, is_first: bool) -> None:
@@ -165,7 +167,8 @@ def watch_consumer(local: Local, is_first: bool) -> None:
     if local.has_framework:
         return
     connection, changes = local.database.connection, local.database.count_changes()
-    watch_cursors(connection)
+    if isinstance(local.database, Psycopg2):  # the first block has hidden its own connection
+        watch_cursors(connection)
     skipped_delivery.set(None if is_first or changes is None else (connection, changes))
 
 
@@ -181,14 +184,10 @@ def check_consumer(local: Local) -> None:
 def watch_psycopg2(module: Any) -> None:
     """Its `connect()` may have been imported by name, and calls this private function."""
     original = module._connect
-
-    def connect(*args: Any, **options: Any) -> Any:
-        connection = original(*args, **options)
-        if isinstance(current.get(), Block) and is_direct_call():
-            watch_cursors(connection)
-        return connection
-
-    module._connect = connect
+    module._connect = lambda *args, **options: watch_cursors(original(*args, **options))
+    kind = module.extensions.connection
+    for connection in [found for found in gc.get_objects() if type(found) is kind]:
+        watch_cursors(connection)
 
 
 @functools.cache

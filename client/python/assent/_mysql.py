@@ -120,7 +120,7 @@ class MySql(Database):
             self._xid = f"'{gtrid}', '{bqual}', {XA_FORMAT}"
         elif self.is_fenced:  # in an XA transaction, the server refuses every statement that would commit
             self._xid = f"'local-{secrets.token_hex(16)}'"
-        await self.execute(f"xa start {self._xid}" if self._xid else "begin")
+        await self.execute(f"xa start {self._xid}" if self._xid else "start transaction")  # Oracle mode has no BEGIN
         if self._xid:
             self._replace_query()
 

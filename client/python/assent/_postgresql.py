@@ -192,9 +192,21 @@ class Psycopg2(Psycopg):
 
     def _hook_cursors(self) -> bool:
         if not self._cursor_factories and isinstance(factory := self.connection.cursor_factory, type | None):
-            self._cursor_factories, self.connection.cursor_factory = (factory,), derive_cursor(factory)
+            self._cursor_factories, self.connection.cursor_factory = (
+                (factory,),
+                derive_cursor(factory or self._find_cursor_class()),
+            )
         install_psycopg2_hooks()
         return bool(self._cursor_factories)
+
+    def _find_cursor_class(self) -> type | None:
+        """A subclass such as `RealDictConnection` has a default of its own, which a `cursor_factory` replaces."""
+        import psycopg2.extensions
+
+        with contextlib.suppress(Exception):  # it may need arguments
+            if issubclass(kind := type(self.connection.cursor()), psycopg2.extensions.cursor):
+                return kind
+        return None
 
     def needs_marker_now(self) -> bool:
         """A cursor may be older than the block, and then hides its statements."""

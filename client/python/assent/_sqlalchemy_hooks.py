@@ -7,11 +7,10 @@ import weakref
 from collections.abc import Callable
 from typing import Any
 
-from sqlalchemy import Connection, Engine, Pool, event, util
+from sqlalchemy import Connection, Engine, event, util
 from sqlalchemy.orm import Session, SessionTransaction
 
 from ._blocking import is_blocking, run
-from ._driver_writes import watch_cursors
 from ._foreign import SERVERS, Server, Watch
 from ._handler import current_handler, identify_caller
 from ._local import enlisted
@@ -150,37 +149,19 @@ def watch_raw_connection(engine: Engine, pooled: Any) -> None:
     vars(pooled)["commit"] = commit
 
 
-def is_called_by_sqlalchemy() -> bool:
-    """Of the function that calls this one.  In a greenlet, it may have no caller."""
-    caller = sys._getframe(1).f_back
-    return caller is not None and str(caller.f_globals.get("__name__")).startswith("sqlalchemy.")
-
-
 open_raw_connection = Engine.raw_connection
 
 
 @functools.wraps(open_raw_connection)
 def raw_connection(engine: Engine) -> Any:
-    pooled = open_raw_connection(engine)
+    pooled, caller = open_raw_connection(engine), sys._getframe().f_back  # in a greenlet, there is no caller
     # SQLAlchemy's own Connection gets its driver's connection in the same way.
-    if current.get() is not None and not is_called_by_sqlalchemy():
+    if current.get() is not None and caller and not caller.f_globals.get("__name__", "").startswith("sqlalchemy."):
         watch_raw_connection(engine, pooled)
     return pooled
 
 
 Engine.raw_connection = raw_connection  # type: ignore[method-assign,assignment]
-borrow_connection = Pool.connect
-
-
-@functools.wraps(borrow_connection)
-def connect(pool: Pool) -> Any:
-    pooled = borrow_connection(pool)
-    if isinstance(current.get(), Block) and not is_called_by_sqlalchemy():
-        watch_cursors(pooled.driver_connection)
-    return pooled
-
-
-Pool.connect = connect  # type: ignore[method-assign,assignment]
 
 
 @event.listens_for(Engine, "begin")

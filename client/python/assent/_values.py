@@ -22,9 +22,12 @@ LISTS: dict[object, type] = {
     set: set,
     frozenset: frozenset,
     collections.abc.Sequence: list,
+    collections.abc.MutableSequence: list,
+    collections.abc.Collection: list,
     collections.abc.Iterable: list,
+    collections.abc.Set: set,
 }
-MAPPINGS = (dict, collections.abc.Mapping)
+MAPPINGS = (dict, collections.abc.Mapping, collections.abc.MutableMapping)
 PLAIN_LOOKUPS = (dict.__getitem__, types.MappingProxyType.__getitem__, collections.UserDict.__getitem__)
 # It takes the place of the zone in the second of two equal local times, when the clocks go back.
 FOLD = "fold"
