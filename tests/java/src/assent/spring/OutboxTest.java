@@ -35,6 +35,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.BitSet;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -298,14 +299,14 @@ class OutboxTest {
         List<Object> complete = List.of(new Refund(), Map.of("price", new Price(30)), List.of(1, 2), "text",
                 new Line[] {new Charge(1)}, new Charge(1));
         List<Object> incomplete = List.of(Map.of("refunds", List.of(paid)), new Basket(), new Bill(),
-                Map.of("cents", CompletableFuture.completedFuture(30)), List.of(new Charge(1)));
+                Map.of("cents", CompletableFuture.completedFuture(30)), List.of(new Charge(1)), Map.of("nights", new BitSet()));
         for (List<Object> payloads : List.of(complete, incomplete)) {
             List<String> warnings = collectWarnings(OwnPool.class, "bank-a", (pool, outbox) -> commit(
                     new JdbcTransactionManager(pool), () -> Stream.concat(complete.stream(), payloads.stream())
                             .forEach(payload -> outbox.send(url, key, payload))));
-            assertEquals(payloads == complete ? "" : "field cents,field discount,name twice,this Future,type id", String.join(",",
-                    warnings.stream().map(text -> text.replaceAll(".*(field \\w+|name twice|this Future|type id).*", "$1"))
-                            .toList()));
+            assertEquals(payloads == complete ? "" : "field cents,field discount,name twice,Future has,type id,BitSet has",
+                    String.join(",", warnings.stream().map(text -> text.replaceAll(
+                            ".*(field \\w+|name twice|Future has|type id|BitSet has).*", "$1")).toList()));
         }
     }
 

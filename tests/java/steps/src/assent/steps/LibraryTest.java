@@ -70,6 +70,7 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
 import javax.xml.datatype.DatatypeFactory;
@@ -265,6 +266,14 @@ class LibraryTest {
         }
 
         public void unswipe(int script, ByteBuffer card) {
+        }
+
+        @SagaStep(compensate = "unpack")
+        public void pack(int script, LinkedBlockingQueue<String> tote) {
+            Shop.runScript(script);
+        }
+
+        public void unpack(int script, LinkedBlockingQueue<String> tote) {
         }
 
         @SagaStep(compensate = "unweigh")
@@ -871,7 +880,18 @@ class LibraryTest {
             XMLGregorianCalendar time =
                     DatatypeFactory.newDefaultInstance().newXMLGregorianCalendar("2025-09-30T21:30:00" + zone);
             assertEquals(zone.equals("Z") ? 0 : 1, StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.weigh(store(write), time, new double[] {-0.0}))).size());
+                    () -> s.run(true, () -> steps.weigh(store(write), time, new double[] {0}))).size());
+        }
+    }
+
+    @Test
+    void aLostSignOrCapacityIsReported() {
+        XMLGregorianCalendar time = DatatypeFactory.newDefaultInstance().newXMLGregorianCalendar("2025-09-30T21:30:00Z");
+        assertTrue(StepsTest.collectWarnings("assent.spring", "This may be", () -> s.run(true,
+                () -> steps.weigh(store(write), time, new double[] {-0.0}))).toString().contains("the sign of -0.0"));
+        for (int capacity : List.of(Integer.MAX_VALUE, 6)) {
+            assertEquals(capacity == 6 ? 1 : 0, StepsTest.collectWarnings("assent.spring", "This may be",
+                    () -> s.run(true, () -> steps.pack(store(write), new LinkedBlockingQueue<>(capacity)))).size());
         }
     }
 

@@ -13,14 +13,17 @@ import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.BitSet;
 import java.util.Collection;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.Future;
+import java.util.stream.BaseStream;
 import java.util.stream.Stream;
 import org.springframework.beans.BeanUtils;
 import org.springframework.core.annotation.AnnotationUtils;
@@ -32,6 +35,9 @@ final class PayloadCheck {
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final JsonFactory JSON = new JsonFactory();
     private static final int OBJECTS_MAX = 100;
+    /** Jackson takes these for beans. Each has a property that shows it. */
+    private static final Map<Class<?>, String> HOLDERS =
+            Map.of(Future.class, "done", BitSet.class, "empty", Optional.class, "present", BaseStream.class, "parallel");
     private static final Set<String> DEFAULTS = Set.of("", "0", "0.0", "false");
     private static final ClassValue<List<Member>> MEMBERS = new ClassValue<>() {
         @Override
@@ -97,8 +103,8 @@ final class PayloadCheck {
 
     /** Adds its members to {@code parts}. A library's collection stays unread, because that might load it. */
     private void checkPart(Object part, String json, Set<String> names, List<Object> parts) {
-        if (part instanceof Future && names.contains("done")) {
-            warn(part, "has the state of this Future instead of its result. Wait for the result before send()");
+        if (HOLDERS.entrySet().stream().anyMatch(one -> one.getKey().isInstance(part) && names.contains(one.getValue()))) {
+            warn(part, "has only the state of this object. Send its result or its elements");
         }
         boolean isPlain = part.getClass().getClassLoader() == null || extendsCollection(part.getClass());
         Collection<?> elements = !isPlain ? List.of() : part instanceof Map<?, ?> map ? map.values()

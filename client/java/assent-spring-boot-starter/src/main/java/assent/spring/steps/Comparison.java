@@ -11,6 +11,7 @@ import java.util.IdentityHashMap;
 import java.util.Iterator;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
+import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
@@ -19,7 +20,10 @@ import java.util.Properties;
 import java.util.Set;
 import java.util.SortedMap;
 import java.util.SortedSet;
+import java.util.concurrent.BlockingQueue;
+import java.util.function.BiPredicate;
 import java.util.function.Consumer;
+import java.util.function.Function;
 import java.util.stream.Stream;
 import javax.xml.datatype.XMLGregorianCalendar;
 import org.springframework.beans.BeanUtils;
@@ -33,6 +37,27 @@ import org.springframework.util.ReflectionUtils;
  */
 public final class Comparison {
     private static final int PROBED_KEYS = 8;
+    /** What neither JSON nor {@code equals} covers. Only the first loss of a value is reported. */
+    private static final List<Property> PROPERTIES = List.of(
+            new Property((value, copy) -> findComparator(value) != null && findComparator(copy) == null,
+                    "its comparator as JSON, so its callbacks get other lookups and another order. Pass a list or a plain map"),
+            new Property((value, copy) -> ignoresCase(value) && !ignoresCase(copy),
+                    "that its map or set ignores the case of keys, as a row of JdbcTemplate does, so a lookup in a callback may "
+                            + "miss. Pass a record or a plain map"),
+            new Property(Comparison::losesSubclass, "its class CLASS, whose own lookups its callbacks do not get. Declare that "
+                    + "class, or pass a plain collection or map"),
+            new Property(Comparison::losesOrder,
+                    "the order of a map or set. Declare it as Map, Set or its own class, or pass a list"),
+            compare(ByteBuffer.class, bytes -> List.of(bytes.order(), bytes.position()),
+                    "the byte order or position of a ByteBuffer. Pass its values, or a byte[]"),
+            compare(XMLGregorianCalendar.class, XMLGregorianCalendar::getTimezone,
+                    "the time zone of an XMLGregorianCalendar, and so its date and hour. Pass its text"),
+            compare(BlockingQueue.class, BlockingQueue::remainingCapacity,
+                    "the capacity of a queue. Pass a list and that number"),
+            new Property((value, copy) -> Double.valueOf(-0.0).equals(value) && Double.valueOf(0).equals(copy)
+                    || Float.valueOf(-0f).equals(value) && Float.valueOf(0).equals(copy), "the sign of -0.0. Add 0.0 to it"),
+            new Property((value, copy) -> value instanceof Properties all && !all.keySet().containsAll(all.stringPropertyNames()),
+                    "the defaults of its Properties. Pass a map with all values"));
 
     private final Consumer<Object> visitor;
     /** The pairs whose comparison is running, which ends a cycle. */
@@ -40,6 +65,9 @@ public final class Comparison {
 
     /** The visitor gets it instead of a difference, because a callback may not need that part. */
     record Loss(String explanation) {
+    }
+
+    private record Property(BiPredicate<Object, Object> isLost, String explanation) {
     }
 
     Comparison(Consumer<Object> visitor) {
@@ -52,31 +80,14 @@ public final class Comparison {
 
     /** Returns the path and kind of the first difference, without the values; or null. */
     String findDifference(Object value, Object copy) {
-        if (findComparator(value) != null && findComparator(copy) == null) {
-            visitor.accept(new Loss("its comparator as JSON, so its callbacks get other lookups and another order. Pass a list "
-                    + "or a plain map"));
-        } else if (ignoresCase(value) && !ignoresCase(copy)) {
-            visitor.accept(new Loss("that its map or set ignores the case of keys, as a row of JdbcTemplate does, so a lookup in "
-                    + "a callback may miss. Pass a record or a plain map"));
-        } else if (losesSubclass(value, copy)) {
-            visitor.accept(new Loss("its class " + value.getClass().getName() + ", whose own lookups its callbacks do not "
-                    + "get. Declare that class, or pass a plain collection or map"));
-        } else if (losesOrder(value, copy)) {
-            visitor.accept(new Loss("the order of a map or set. Declare it as Map, Set or its own class, or pass a list"));
+        for (Property property : PROPERTIES) {
+            if (property.isLost.test(value, copy)) {
+                visitor.accept(new Loss(property.explanation.replace("CLASS", value.getClass().getName())));
+                break;
+            }
         }
         if (value != copy && losesFields(value, copy)) {
             visitor.accept(new Loss("the fields of a class that is a collection or map. Pass a record that contains one"));
-        }
-        if (value instanceof ByteBuffer bytes && copy instanceof ByteBuffer other
-                && (bytes.order() != other.order() || bytes.position() != other.position())) {
-            visitor.accept(new Loss("the byte order or position of a ByteBuffer. Pass its values, or a byte[]"));
-        }
-        if (value instanceof XMLGregorianCalendar time && copy instanceof XMLGregorianCalendar other
-                && time.getTimezone() != other.getTimezone()) {
-            visitor.accept(new Loss("the time zone of an XMLGregorianCalendar, and so its date and hour. Pass its text"));
-        }
-        if (value instanceof Properties all && all.stringPropertyNames().stream().anyMatch(name -> !all.containsKey(name))) {
-            visitor.accept(new Loss("the defaults of its Properties. Pass a map with all values"));
         }
         if (value == copy) {
             return null;
@@ -102,6 +113,11 @@ public final class Comparison {
             return Objects.deepEquals(value, copy) ? null : " changes";
         }
         return open.get(value) == copy ? null : compareFields(value, copy);
+    }
+
+    private static <T> Property compare(Class<T> type, Function<T, Object> reader, String explanation) {
+        return new Property((value, copy) -> type.isInstance(value) && type.isInstance(copy)
+                && !reader.apply(type.cast(value)).equals(reader.apply(type.cast(copy))), explanation);
     }
 
     /** A wrapper hides the class and the comparator, so this tries a key. */
