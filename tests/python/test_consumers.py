@@ -531,7 +531,8 @@ def test_a_write_on_a_new_connection_of_psycopg2_is_reported(run_consumer, caplo
             with expect_report(report, "not part of it", caplog):
                 async with consume(guard, layer, secrets.token_hex(8)):
                     with contextlib.closing(connect(layer.server.dsn, cursor_factory=factory)) as other, other:
-                        other.cursor().execute(sql)
+                        other.cursor().executemany(sql, [()]) if report else other.cursor().execute(sql)
+                        other.cursor().callproc("pg_backend_pid")
 
     assert run_consumer(test) == 2
 
@@ -539,6 +540,7 @@ def test_a_write_on_a_new_connection_of_psycopg2_is_reported(run_consumer, caplo
 def test_a_connection_of_psycopg2_that_precedes_the_first_block_is_watched(postgresql):
     program = f"""if True:
         import io, sqlite3, assent, psycopg2
+        assent.Client("http://127.0.0.1:1")
         other, own, guard = psycopg2.connect({postgresql.dsn!r}), sqlite3.connect(":memory:"), assent.Guard(key=None)
         guard.create_table(own)
         with guard.consume(own, {{"id": "1"}}, consumer="credits"):

@@ -116,17 +116,19 @@ def test_a_failed_flush_in_a_branch_raises_its_own_error(assent_client, bank, in
 
 
 @pytest.mark.parametrize("index", [0, 1])
-def test_a_listener_may_use_a_session_that_has_joined_earlier_or_later(assent_client, bank, index):
-    engines = [sqlalchemy.create_engine(server.url, creator=server.connect) for server in bank.servers]
-    with orm.Session(engines[0]) as first, orm.Session(engines[1]) as second, assent_client.transaction(wait=90) as tx:
-        def credit(*_):
-            (second, first)[index].get(Account, bank.account).balance += 30
+def test_a_listener_may_use_only_a_session_that_has_joined_later(assent_client, bank, index):
+    def credit(*_):
+        sessions[1 - index].get(Account, bank.account).balance += 30
 
-        for server, session in zip(bank.servers, (first, second)):
+    engines = [sqlalchemy.create_engine(server.url, creator=server.connect) for server in bank.servers]
+    sessions = [orm.Session(engine) for engine in engines]
+    expected = pytest.raises(sqlalchemy.exc.InvalidRequestError, match="session last") if index else contextlib.nullcontext()
+    with expected, sessions[0], sessions[1], assent_client.transaction(wait=90) as tx:
+        for server, session in zip(bank.servers, sessions):
             tx.join(server.name, session)
-        sqlalchemy.event.listen(debited := (first, second)[index], "before_flush", credit)
-        debited.get(Account, bank.account).balance -= 30
-    assert [server.balance(bank.account) for server in bank.servers] == [[70, 130], [130, 70]][index]
+        sqlalchemy.event.listen(sessions[index], "before_flush", credit)
+        sessions[index].get(Account, bank.account).balance -= 30
+    assert [server.balance(bank.account) for server in bank.servers] == [[70, 130], [100, 100]][index]
     for engine in engines:
         engine.dispose()
 

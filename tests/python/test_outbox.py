@@ -910,6 +910,8 @@ def test_a_consumer_handles_each_id_once(request, name):
         assert consume({"id": message_id}, "shipping")
         assert consume({"id": message_id, "Assent-Message-Id": message_id + "-2"})
         assert not consume({"id": "another", "Assent-Message-Id": message_id + "-2"})
+        with pytest.raises(TypeError, match="constant str"):
+            consume({"id": message_id}, 7)
         for headers in None, {"id": ""}, {"id": "x" * 129}, [("id", None)], {"id": 7}:
             with pytest.raises(ValueError, match="`id`"):
                 consume(headers)

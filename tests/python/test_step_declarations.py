@@ -193,6 +193,15 @@ class Row(typing.TypedDict):
     id: uuid.UUID
 
 
+Quantity = typing.TypeVar("Quantity")
+
+
+@dataclasses.dataclass
+class Portion(typing.Generic[Quantity]):
+    size: Quantity
+    extras: list[Quantity] | None = None
+
+
 ID, NOW = uuid.uuid4(), datetime.datetime.now(datetime.UTC)
 BERLIN = NOW.astimezone(zoneinfo.ZoneInfo("Europe/Berlin"))
 FAITHFUL = [(BERLIN, datetime.datetime), (datetime.timedelta(days=-3, microseconds=1), datetime.timedelta),
@@ -200,6 +209,7 @@ FAITHFUL = [(BERLIN, datetime.datetime), (datetime.timedelta(days=-3, microsecon
             (None, int | None), (True, bool), (2**80, int), (0.1, float), (1e300, float), (5, float), ("é\"\\😀", str),
             (Decimal("19.90"), Decimal), (ID, uuid.UUID), (NOW, datetime.datetime), (NOW.date(), datetime.date),
             ([1], typing.Collection[int]), ({1}, typing.AbstractSet[int]), ({"a": 1}, typing.MutableMapping[str, int]),
+            (Portion(Decimal(1), [Decimal(2)]), Portion[Decimal]), (Portion(1, [2]), Portion),
             (Colour.RED, Colour), ([Line(Decimal(1), Line(Decimal(2)))], list[Line]), ({1: ID}, dict[int, uuid.UUID]),
             (Order(Price="1.10"), Order), ((1, "a"), tuple[int, str]), ((1,), tuple[int]), ((ID, ID), tuple[uuid.UUID, ...]),
             ({1, 2}, set[int]), (Point(Decimal(1)), Point), ({"id": ID}, Row), ("a", typing.Literal["a"]),
@@ -489,13 +499,18 @@ class Tariff:
         return 1
 
 
-TARIFF = Tariff()
+class FixedTariff(Tariff):
+    def find_surge(self):
+        return 1
+
+
+TARIFF, FIXED = Tariff(), FixedTariff()
 
 
 @pytest.mark.parametrize("undo, report", [
     (lambda session: Fare.objects.update(), "logged"), (lambda session: TARIFF.find_surge(), "logged"),
     (lambda session: Tariff.find_peak(), "logged"), (lambda session: TARIFF.find_base(), ""),
-    (lambda session: Fare.unscoped.update(), "")])
+    (lambda session: Fare.unscoped.update(), ""), (lambda session: FIXED.find_surge(), "")])
 def test_a_method_that_reads_an_unlisted_context_variable_is_logged(sqlite, caplog, undo, report):
     def change(session):
         session.execute(sqlalchemy.text("update account set balance = 1"))

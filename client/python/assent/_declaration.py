@@ -43,8 +43,12 @@ def list_methods(kind: Any, names: Sequence[str]) -> list[Any]:
     is_model = type(kind).__module__ == "django.db.models.base"
     managers = getattr(vars(kind).get("_meta"), "managers", ()) if is_model else ()
     owners = kind, *(type(manager) for manager in managers if manager.name in names)
-    bases = [vars(base) for owner in owners for base in owner.__mro__]
-    members = (base[name] for base in bases for name in (*names, "get_queryset") if name in base)
+    members = {
+        (id(owner), name): vars(base)[name]
+        for owner in owners
+        for base in reversed(owner.__mro__)
+        for name in vars(base).keys() & {*names, "get_queryset"}
+    }.values()
     return [one.__func__ if type(one) in (classmethod, staticmethod) else one for one in members]
 
 

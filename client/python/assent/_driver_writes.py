@@ -7,7 +7,6 @@ cursors, and of the second only a consumer's own connection is watched.
 
 import contextlib
 import functools
-import gc
 import inspect
 import sys
 import types
@@ -27,14 +26,14 @@ from ._unseen_writes import WRITE
 # By module: its classes, whose methods run the application's statements.
 CLASSES = {
     "psycopg": ("Cursor", "AsyncCursor"),
-    "psycopg2.extras": ("DictCursor", "NamedTupleCursor", "RealDictCursor"),
+    "psycopg2.extras": ("DictCursorBase", "NamedTupleCursor", "LoggingCursor"),
     "pymysql.cursors": ("Cursor",),
     "MySQLdb.cursors": ("BaseCursor",),
     "aiomysql.cursors": ("Cursor",),
     "asyncpg.connection": ("Connection",),
     "asyncpg.prepared_stmt": ("PreparedStatement",),
 }
-METHODS = "execute", "executemany", "callproc", "copy"
+METHODS = *PSYCOPG2_METHODS, "copy"
 ASYNCPG_METHODS = *METHODS, "fetch", "fetchrow", "fetchval", "fetchmany", "copy_to_table", "copy_records_to_table"
 EMPTY_RESULTS = "UPDATE 0", "DELETE 0"
 WRAPPERS = ("psycopg", "pymysql", "MySQLdb", "aiomysql", "asyncpg", "assent._psycopg_hooks", __name__)
@@ -67,7 +66,7 @@ def is_write(owner: Any, method: str, sql: object, result: object) -> bool:
     if method.startswith("copy"):  # these two also read
         return method not in ("copy", "copy_expert") or "stdin" in str(sql).lower()
     is_postgresql = hasattr(owner, "statusmessage") or not hasattr(owner, "rowcount")  # which counts no rows of a CALL
-    if has_writing_clause(sql) or (is_postgresql and read_start(str(sql), 4) == "call"):
+    if has_writing_clause(sql) or (is_postgresql and method != "callproc" and read_start(str(sql), 4) == "call"):
         return True
     if hasattr(owner, "rowcount"):
         return has_written(owner, sql)
@@ -126,7 +125,7 @@ def wrap_method(original: Callable[..., Any]) -> Callable[..., Any]:
 def watch_module(name: str) -> None:
     for kind in (getattr(sys.modules[name], one) for one in CLASSES[name]):
         for method in ASYNCPG_METHODS if "asyncpg" in name else METHODS:
-            if method in vars(kind):
+            if hasattr(kind, method):
                 setattr(kind, method, wrap_method(getattr(kind, method)))
 
 
@@ -151,7 +150,7 @@ def watch_commits(kind: type) -> None:
 @functools.lru_cache(maxsize=100)
 def derive_watched_cursor(base: type) -> type:
     methods = {name: wrap_method(getattr(base, name)) for name in PSYCOPG2_METHODS}
-    return type(base.__name__, (base,), methods)
+    return base if hasattr(base, "_assent") else type(base.__name__, (base,), methods | {"_assent": None})
 
 
 def watch_cursors(connection: Any) -> Any:
@@ -167,8 +166,8 @@ def watch_consumer(local: Local, is_first: bool) -> None:
     if local.has_framework:
         return
     connection, changes = local.database.connection, local.database.count_changes()
-    if isinstance(local.database, Psycopg2):  # the first block has hidden its own connection
-        watch_cursors(connection)
+    if isinstance(local.database, Psycopg2) and (kind := local.database.find_cursor_class()):
+        connection.cursor_factory = derive_watched_cursor(kind)
     skipped_delivery.set(None if is_first or changes is None else (connection, changes))
 
 
@@ -185,9 +184,6 @@ def watch_psycopg2(module: Any) -> None:
     """Its `connect()` may have been imported by name, and calls this private function."""
     original = module._connect
     module._connect = lambda *args, **options: watch_cursors(original(*args, **options))
-    kind = module.extensions.connection
-    for connection in [found for found in gc.get_objects() if type(found) is kind]:
-        watch_cursors(connection)
 
 
 @functools.cache
@@ -213,7 +209,7 @@ def watch_queries(kind: Any) -> None:
 
 def watch_drivers() -> None:
     """Those that the application has imported."""
-    if hasattr(psycopg2 := sys.modules.get("psycopg2"), "_connect"):
+    if hasattr(psycopg2 := sys.modules.get("psycopg2"), "connect"):  # the last name that its import defines
         watch_psycopg2(psycopg2)
     for name in "pymysql.connections", "MySQLdb.connections":
         if kind := getattr(sys.modules.get(name), "Connection", None):

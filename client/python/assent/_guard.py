@@ -87,6 +87,8 @@ def parse_delivery(found: object, consumer: str) -> Call:
         raise ValueError(f"the header `id` or `Assent-Message-Id` must be text or bytes, not {type(text).__name__}")
     if text is None:
         raise ValueError("the message has no header `id` or `Assent-Message-Id`, which would reveal a repetition")
+    if not isinstance(consumer, str):
+        raise TypeError(f"consumer must be a constant str, the same for every delivery, not {type(consumer).__name__}")
     if text in ("None", "null", "undefined"):
         warn_once(f"a message has the id {text!r}, so all later ones with that id are skipped: give each its own")
     for name, value, limit in ("the header `id`", text, ID_BYTES_MAX), ("consumer", consumer, ID_BYTES_MAX - 9):

@@ -194,15 +194,17 @@ class Psycopg2(Psycopg):
         if not self._cursor_factories and isinstance(factory := self.connection.cursor_factory, type | None):
             self._cursor_factories, self.connection.cursor_factory = (
                 (factory,),
-                derive_cursor(factory or self._find_cursor_class()),
+                derive_cursor(self.find_cursor_class()),
             )
         install_psycopg2_hooks()
         return bool(self._cursor_factories)
 
-    def _find_cursor_class(self) -> type | None:
+    def find_cursor_class(self) -> type | None:
         """A subclass such as `RealDictConnection` has a default of its own, which a `cursor_factory` replaces."""
         import psycopg2.extensions
 
+        if (factory := self.connection.cursor_factory) is not None:
+            return factory if isinstance(factory, type) else None
         with contextlib.suppress(Exception):  # it may need arguments
             if issubclass(kind := type(self.connection.cursor()), psycopg2.extensions.cursor):
                 return kind

@@ -12,7 +12,7 @@ A branch is registered before its work begins, so the cluster knows every branch
 import contextlib
 import secrets
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self
 
 from ._blocking import is_blocking, is_in_event_loop, make_blocking, run, shield, sleep
@@ -65,6 +65,7 @@ ESCAPED = (
     "the application ended the local transaction at {} inside the block, and its later statements there may have "
     "been committed"
 )
+FLUSHED = "a hook has used or changed a session that was already flushed: join that session last"
 KEPT = "a table at {} has no transactions, and has kept its changes"
 HOOKS = (
     "a nested transaction cannot run hooks, such as after_commit, because it commits after its block: send a message "
@@ -272,26 +273,23 @@ class BaseTransaction:
         if self._escape:
             raise self._record_escape(self._escape)
 
-    def _order_flushes(self) -> Iterator[Member]:
-        """A hook of a session with changes may use another session, or join one.  A flush ends a session's work."""
-        flushed: set[str] = set()
-        while waiting := [member for member in self._members if member.branch not in flushed]:
-            member = next((one for one in waiting if one.local.has_pending_changes()), waiting[0])
-            yield member
-            flushed.add(member.branch)
-
     async def _flush(self, is_nested: bool) -> None:
         self._check_escape(is_flushed=False)  # or the flush itself would commit
-        for member in self._order_flushes():
+        for member in self._members:
             if member.local.is_working:
-                await member.local.flush()
+                try:
+                    await member.local.flush()
+                except Exception as error:
+                    if "session is in 'prepared' state" in str(error):
+                        error.add_note(FLUSHED)
+                    raise
             if is_nested and self._scope.is_joined and (hooks := member.local.take_hooks()):
                 self._late_hooks.append(hooks)
             if is_nested and member.local.has_hooks():
                 raise Error("UNSUPPORTED", HOOKS)
         self._is_open = False
         if any(member.local.has_pending_changes() for member in self._members):
-            raise Error("CONFLICT", "a hook changed a session that was already flushed: join that session last")
+            raise Error("CONFLICT", FLUSHED)
         await self._scope.check_servers()
 
     def _check_failures(self) -> None:

@@ -189,7 +189,7 @@ def _load(data: Any, kind: Any) -> Any:
             keys, values = members or (Any, Any)
             return {load_key(key, keys): load(one, values) for key, one in data.items()}
         if dataclasses.is_dataclass(origin) or typing.is_typeddict(origin):
-            return typing.cast(Any, origin)(**load_fields(data, origin))
+            return typing.cast(Any, origin)(**load_fields(data, origin, members))
     raise Mismatch(f"its JSON has the type {type(data).__name__}, but the declared type is {describe_type(kind)}")
 
 
@@ -202,9 +202,17 @@ def load_key(key: str, kind: Any) -> Any:
     return load(int(key) if kind is int else key, kind)
 
 
-def load_fields(data: dict[str, Any], kind: Any) -> dict[str, Any]:
-    hints = typing.get_type_hints(kind)
-    return {name: load(value, hints.get(name, Any)) for name, value in data.items()}
+def load_fields(data: dict[str, Any], kind: Any, arguments: tuple[Any, ...] = ()) -> dict[str, Any]:
+    """`arguments` are those of a generic class."""
+    hints, bound = typing.get_type_hints(kind), dict(zip(getattr(kind, "__parameters__", ()), arguments, strict=False))
+    return {name: load(value, bind_variables(hints.get(name, Any), bound)) for name, value in data.items()}
+
+
+def bind_variables(kind: Any, bound: dict[Any, Any]) -> Any:
+    if isinstance(kind, typing.TypeVar):
+        return bound.get(kind, Any)
+    variables = getattr(kind, "__parameters__", ()) if typing.get_origin(kind) else ()
+    return kind[tuple(bound.get(one, Any) for one in variables)] if variables else kind
 
 
 def is_same(given: Any, loaded: Any) -> bool:
