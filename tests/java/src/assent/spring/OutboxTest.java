@@ -23,6 +23,7 @@ import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.annotation.JsonUnwrapped;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.PropertyNamingStrategies;
+import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import com.sun.net.httpserver.HttpServer;
 import com.zaxxer.hikari.HikariDataSource;
 import jakarta.persistence.EntityManager;
@@ -308,6 +309,14 @@ class OutboxTest {
                     String.join(",", warnings.stream().map(text -> text.replaceAll(
                             ".*(field \\w+|name twice|Future has|type id|BitSet has).*", "$1")).toList()));
         }
+    }
+
+    @Test
+    void anObjectWithinATreeOfJacksonIsExaminedToo() {
+        Refund paid = new Refund();
+        paid.cents = 30;
+        assertWarning("lacks its field cents", OwnPool.class, "bank-a", (pool, outbox) -> commit(new JdbcTransactionManager(pool),
+                () -> outbox.send(url, key, JsonNodeFactory.instance.objectNode().putPOJO("refund", paid))));
     }
 
     @ParameterizedTest

@@ -62,7 +62,6 @@ class ConsumerTest {
         private final JdbcTemplate jdbc;
         private final ApplicationEventPublisher events;
         private final Guard guard;
-        private final JdbcTemplate kept;
         @PersistenceContext
         private EntityManager entities;
 
@@ -70,7 +69,6 @@ class ConsumerTest {
             this.jdbc = jdbc;
             this.events = events;
             this.guard = Guard.unsigned(jdbc.getDataSource());
-            this.kept = new JdbcTemplate(new SingleConnectionDataSource(jdbc.getDataSource().getConnection(), true));
             guard.createTable();
         }
 
@@ -244,10 +242,6 @@ class ConsumerTest {
                     credit(account);
                 });
             }
-        }
-
-        public void consumeOnKeptConnection(int account) throws SQLException {
-            guard.consume("credits", createId(), (connection, call) -> kept.update(CREDIT, account));
         }
 
         public void tryAt(String xid, String path, int account) throws SQLException {
@@ -467,8 +461,7 @@ class ConsumerTest {
                 consumer.consume(createId(), credit, NOTHING);
                 consumer.consumeOnEarlierConnection(account);
             });
-            expectReport("consumeOnKeptConnection writes through another", () -> consumer.consumeOnKeptConnection(account));
-            assertEquals(refuses ? 1 : 4, readBalance(database, account));
+            assertEquals(refuses ? 1 : 3, readBalance(database, account));
             new Trial(consumer, database, false).expectReport("a savepoint has undone", () -> consumer.consume(createId(), () -> {
                 credit.run();
                 consumer.undo(credit);

@@ -154,15 +154,15 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
 
     /** A local manager suspends the synchronizations before it takes the connection of its own transaction. */
     private Connection watch(Connection connection, String name) throws SQLException {
-        // No program has a reason to cast a connection of HikariCP to its class, unlike that of a driver.
-        boolean isOfHikari = connection.getClass().getName().startsWith("com.zaxxer.hikari.");
-        if (escapes == null) { // a bean may keep it
-            return isOfHikari ? ForeignConnection.open(connection, this, name, false) : connection;
+        if (escapes == null) {
+            return connection;
         }
         boolean outside = TransactionSynchronizationManager.isSynchronizationActive()
                 && (isInJta() || GuardScope.isOpen() && !isGeneratingId());
         boolean hasLocalManager = jta != null && jta.framework() instanceof SpringFramework spring && spring.hasLocalManager();
-        boolean mayHaveMessages = isOfHikari && (hasOutbox || CallThreads.isListener());
+        // No program has a reason to cast a connection of HikariCP to its class, unlike that of a driver.
+        boolean mayHaveMessages = connection.getClass().getName().startsWith("com.zaxxer.hikari.")
+                && (hasOutbox || CallThreads.isListener());
         if (!outside && !hasLocalManager && !mayHaveMessages && !workerWrites.watchesThread() && !unguardedWrites.watchesThread()
                 || connection.isWrapperFor(Framework.Tracked.class)) {
             return connection;

@@ -7,6 +7,8 @@ import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.core.JsonFactory;
 import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.core.JsonToken;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.POJONode;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Field;
@@ -15,6 +17,7 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.BitSet;
 import java.util.Collection;
+import java.util.Collections;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Locale;
@@ -25,6 +28,7 @@ import java.util.Set;
 import java.util.concurrent.Future;
 import java.util.stream.BaseStream;
 import java.util.stream.Stream;
+import java.util.stream.StreamSupport;
 import org.springframework.beans.BeanUtils;
 import org.springframework.core.annotation.AnnotationUtils;
 import org.springframework.util.ReflectionUtils;
@@ -35,9 +39,9 @@ final class PayloadCheck {
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final JsonFactory JSON = new JsonFactory();
     private static final int OBJECTS_MAX = 100;
-    /** Jackson takes these for beans. Each has a property that shows it. */
-    private static final Map<Class<?>, String> HOLDERS =
-            Map.of(Future.class, "done", BitSet.class, "empty", Optional.class, "present", BaseStream.class, "parallel");
+    /** Jackson takes these for beans. Their properties show that. */
+    private static final Map<Class<?>, List<String>> HOLDERS = Map.of(Future.class, List.of("done"), BitSet.class,
+            List.of("empty"), Optional.class, List.of("empty", "present"), BaseStream.class, List.of("parallel"));
     private static final Set<String> DEFAULTS = Set.of("", "0", "0.0", "false");
     private static final ClassValue<List<Member>> MEMBERS = new ClassValue<>() {
         @Override
@@ -103,14 +107,18 @@ final class PayloadCheck {
 
     /** Adds its members to {@code parts}. A library's collection stays unread, because that might load it. */
     private void checkPart(Object part, String json, Set<String> names, List<Object> parts) {
-        if (HOLDERS.entrySet().stream().anyMatch(one -> one.getKey().isInstance(part) && names.contains(one.getValue()))) {
+        if (HOLDERS.entrySet().stream().anyMatch(one -> one.getKey().isInstance(part) && names.containsAll(one.getValue()))) {
             warn(part, "has only the state of this object. Send its result or its elements");
         }
         boolean isPlain = part.getClass().getClassLoader() == null || extendsCollection(part.getClass());
         Collection<?> elements = !isPlain ? List.of() : part instanceof Map<?, ?> map ? map.values()
                 : part instanceof Collection<?> all ? all : List.of();
+        if (part instanceof JsonNode node) {
+            elements = node instanceof POJONode holder ? Collections.singleton(holder.getPojo())
+                    : StreamSupport.stream(node.spliterator(), false).limit(OBJECTS_MAX).toList();
+        }
         elements.stream().limit(Math.max(0, OBJECTS_MAX - parts.size())).filter(Objects::nonNull).forEach(parts::add);
-        List<Member> members = MEMBERS.get(part.getClass());
+        List<Member> members = part instanceof JsonNode ? List.of() : MEMBERS.get(part.getClass());
         boolean lacksSerializer = extendsCollection(part.getClass()) || json.equals("{}")
                 || members.stream().anyMatch(member -> names.contains(member.name));
         for (Member member : lacksSerializer ? members : List.<Member>of()) {
