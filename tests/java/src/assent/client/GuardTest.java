@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import assent.jta.internal.Jdbc;
 import assent.test.Vectors;
 import assent.test.World;
 import java.nio.charset.StandardCharsets;
@@ -48,6 +49,18 @@ class GuardTest {
     void aReleaseInAConsumersNameIsNoticed() {
         assertTrue(ProcessNames.isIn("claims/2.14.0"));
         assertFalse(ProcessNames.isIn("claims.v2"));
+    }
+
+    @Test
+    void aStatementWithRowsCountsAsAWriteByItsWords() {
+        for (String sql : List.of("WITH a AS (UPDATE t SET n = 1\nRETURNING n) SELECT 1", "{call pay(?)}", "delete t output n",
+                "with a as (select returning_at from t), b as (insert into t values (1) returning n) select 1")) {
+            assertTrue(Jdbc.seemsToWrite(sql, true), sql);
+        }
+        for (String sql : Arrays.asList("select n from t for update", "select updated, output from t", "select recall()", null,
+                "select output from t for update", "select replace(a, b, c), is_returning from t")) {
+            assertFalse(Jdbc.seemsToWrite(sql, true), sql);
+        }
     }
 
     @Test

@@ -6,7 +6,9 @@ import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
 import java.sql.ResultSet;
 import java.util.Arrays;
+import java.util.Locale;
 import java.util.function.Predicate;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /** Not part of the API. What the wrappers of connections and statements share. */
@@ -18,8 +20,9 @@ public final class Jdbc {
             + "(?:(insert|replace|merge)\\b[\\w\\s]*?\\binto|update|delete\\s+from)\\s+(?:(?:ignore|low_priority|only)\\s+)*"
             + "(?:\\S+\\.)?[`\"]?(\\w+)");
     private static final Pattern WRITES = Pattern.compile(LEADING + "(?:insert|replace|merge|update|delete)\\b");
-    private static final Pattern WRITES_AND_RETURNS = Pattern.compile(
-            "(?is)\\b(?:insert|replace|merge|update|delete)\\b.*\\b(?:returning|output)\\b|^\\W*call\\b");
+    private static final Pattern CALL = Pattern.compile("\\W*+call\\b");
+    private static final Pattern WRITE_WORD = Pattern.compile("\\b(?:insert|replace|merge|update|delete)\\b");
+    private static final Pattern RETURN_WORD = Pattern.compile("\\b(?:returning|output)\\b");
 
     private Jdbc() {
     }
@@ -48,7 +51,16 @@ public final class Jdbc {
 
     /** An estimate before an {@code execute} method runs. {@code sql} is null if it is unknown. */
     public static boolean isWrite(Method method, String sql) {
-        return !mayQuery(method) || startsWithWrite(sql) || sql != null && WRITES_AND_RETURNS.matcher(sql).find();
+        return !mayQuery(method) || startsWithWrite(sql) || writesAndReturns(sql);
+    }
+
+    /** Every query passes here, and a pattern is slow to search one. So it begins where {@code indexOf} has found its word. */
+    private static boolean writesAndReturns(String sql) {
+        String text = sql == null ? "" : sql.toLowerCase(Locale.ROOT);
+        int first = text.contains("output") ? 0 : text.indexOf("returning");
+        Matcher write = WRITE_WORD.matcher(text);
+        return CALL.matcher(text).lookingAt()
+                || first >= 0 && write.find() && RETURN_WORD.matcher(text).find(Math.max(first, write.end()));
     }
 
     public static boolean startsWithWrite(String sql) {
@@ -66,7 +78,7 @@ public final class Jdbc {
      */
     public static boolean seemsToWrite(String sql, Object result) {
         boolean hasRows = result instanceof ResultSet || Boolean.TRUE.equals(result);
-        return hasRows ? sql != null && WRITES_AND_RETURNS.matcher(sql).find()
+        return hasRows ? writesAndReturns(sql)
                 : result instanceof int[] counts ? Arrays.stream(counts).anyMatch(count -> count != 0)
                 : !(result instanceof Number count && count.longValue() == 0);
     }
