@@ -503,7 +503,8 @@ def test_each_way_to_write_through_another_connection_is_reported(run_consumer, 
                 (other.execute, "with one as (select 1) select * from one", "")]
         if stack.server == "postgresql":
             await other.execute(f"create procedure credit_{account}() language sql as $${update}$$")
-            ways += [(other.execute, f"call credit_{account}()", "logged")]
+            ways += [(other.execute, f"call credit_{account}()", "logged"),
+                     (other.execute, f"do $$ begin {update}; end $$", "logged")]
         if layer.driver == "asyncpg":
             ways += [(prepare, update, "logged"), (prepare, update + " and false", ""), (prepare, "select 1", ""),
                      (lambda table: other.handle.copy_records_to_table(table, records=[]), "account", "logged")]

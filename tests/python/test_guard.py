@@ -453,3 +453,14 @@ def test_a_with_clause_that_changes_no_row_is_logged(postgresql, caplog):
                 connection.exec_driver_sql(
                     f"with i as (insert into account values ('{name}', 0) on conflict do nothing returning 1) select * from i")
         engine.dispose()
+
+
+@pytest.mark.parametrize("prepares", [False, True])
+def test_the_guard_prepares_statements_only_after_the_application(postgresql, prepares):
+    with postgresql.connect() as connection:
+        UNSIGNED.create_table(connection)
+        for _ in range(10):
+            with UNSIGNED.enter(connection, make_request("action", secrets.token_hex(8), "5")):
+                connection.execute("update account set balance = balance where id = %s", ["none"], prepare=prepares)
+        prepared = [text for (text,) in connection.execute("select statement from pg_prepared_statements")]
+        assert any("assent_branch" in text for text in prepared) == prepares

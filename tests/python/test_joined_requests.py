@@ -28,7 +28,7 @@ from django.db.backends.signals import connection_created
 from processes import until
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
-from stacks import Account, DjangoAccount, enter, expect_report, resolve
+from stacks import Account, Connection, DjangoAccount, enter, expect_report, resolve
 from test_propagation import HEADER, KEY, create_http, for_services
 from test_scope import READ, UPDATE
 from test_stacks import admin, mysql_resource  # noqa: F401
@@ -450,6 +450,16 @@ def test_statements_outside_a_session_or_atomic(caller, service, settings, no_at
         for statements, report in ([READ, UPDATE], ""), ([UPDATE, READ], ""), ([UPDATE, READ, UPDATE], "logged"):
             with expect_report(report, SEVERAL, caplog), caller.client.transaction(wait=90):
                 caller.http.post("/hook")
+
+
+def test_reflection_beside_the_transaction_misses_nothing(assent_client, bank, caplog):
+    engines = [Connection(driver, server).create_engine() for driver, server in zip(("psycopg", "pymysql"), bank.servers)]
+    with expect_report("", "is used beside a transaction", caplog), assent_client.transaction() as tx:
+        bank.transfer(tx)
+        for engine in engines:
+            assert sqlalchemy.inspect(engine).has_table("account")
+            assert "balance" in sqlalchemy.Table("account", sqlalchemy.MetaData(), autoload_with=engine).columns
+            engine.dispose()
 
 
 @for_services("fastapi-psycopg", "django-wsgi")

@@ -1,6 +1,7 @@
 """A call whose work and guard rows do not belong together is reported."""
 import contextlib
 import copy
+import enum
 import itertools
 import json
 import os
@@ -121,7 +122,7 @@ def test_a_repeated_call_of_a_step_without_a_transaction(sqlite, assent_client, 
 
 @pytest.mark.parametrize("has_sent, report", [(False, "logged"), (True, "")])
 def test_a_query_at_a_database_without_messages(connection, caplog, monkeypatch, has_sent, report):
-    monkeypatch.setattr(_guard, "checked_tables", set())
+    monkeypatch.setattr(_guard, "checked_senders", set())
     if has_sent:
         connection.execute("insert into assent_branch (xid, branch, state, token) values ('earlier', '00', 1, 0)")
         connection.commit()
@@ -135,6 +136,19 @@ def test_a_success_before_the_guard(caplog, op, status, report):
     app.post("/")(assent.flask.participant(lambda request: ("no such order", status)))
     with expect_report(report, "without having entered the guard", caplog):
         assert app.test_client().post("/", headers=make_request(op, "order").headers).status_code == status
+
+
+def test_a_cache_within_the_handler(connection, caplog):
+    def debit(request):
+        if request.body not in cache:
+            cache[request.body] = "", get_status(UNSIGNED, connection, request)
+        return cache[request.body]
+
+    app, cache = flask.Flask(__name__), {}
+    app.post("/")(assent.flask.participant(debit))
+    for xid, report in ("first", ""), ("second", "logged"):
+        with expect_report(report, "without having entered the guard", caplog):
+            assert app.test_client().post("/", headers=make_request("action", xid).headers).status_code == 200
 
 
 @pytest.mark.parametrize("framework", ["flask", "fastapi", "django"])
@@ -372,6 +386,13 @@ def test_a_get_to_another_name_of_a_listed_service(assent_client, caplog, host, 
 def test_a_consumer_that_is_named_after_its_script(connection, caplog, name, report):
     _call_sites.check_name.cache_clear()
     with expect_report(report, "use a constant name", caplog), UNSIGNED.consume(connection, {"id": "1"}, consumer=name):
+        pass
+
+
+@pytest.mark.parametrize("base, report", [(enum.Enum, "logged"), (enum.StrEnum, "")])
+def test_a_consumer_whose_name_is_an_enum(connection, caplog, base, report):
+    name = base("Names", {"REFUND": "refund"}, type=str if report else None).REFUND
+    with expect_report(report, "is stored as 'Names.REFUND'", caplog), UNSIGNED.consume(connection, {"id": "1"}, consumer=name):
         pass
 
 

@@ -157,6 +157,13 @@ def test_a_dictionary_with_lookups_of_its_own_causes_a_warning(caplog):
         assert _values.store(given, [dict]) == {"a": 1} and f"{type(given).__name__} as a plain dict" in caplog.text
 
 
+@pytest.mark.parametrize("base", [str, list, tuple])
+def test_a_value_with_an_equality_of_its_own_causes_a_warning(caplog, base):
+    for name, members in ("Label", {}), ("Plate", {"__eq__": lambda *_: True}):
+        _values.store(type(name + base.__name__, (base,), members)("ab"), [base])
+    assert f"Plate{base.__name__} as a plain" in caplog.text and "Label" not in caplog.text
+
+
 def test_the_second_of_two_equal_local_times_stays_the_second(caplog):
     for fold in 0, 1:
         time = datetime.datetime(2026, 10, 25, 2, 30, fold=fold)
@@ -214,7 +221,8 @@ FAITHFUL = [(BERLIN, datetime.datetime), (datetime.timedelta(days=-3, microsecon
             (Order(Price="1.10"), Order), ((1, "a"), tuple[int, str]), ((1,), tuple[int]), ((ID, ID), tuple[uuid.UUID, ...]),
             ({1, 2}, set[int]), (Point(Decimal(1)), Point), ({"id": ID}, Row), ("a", typing.Literal["a"]),
             ({"a": [1, 1.0, None]}, typing.Any), (ID, typing.NewType("Id", uuid.UUID)),
-            ({("a", NOW.date()): 1}, dict[tuple[str, datetime.date], int]), ({Point(Decimal(1)): 1}, dict[Point, int])]
+            ({("a", NOW.date()): 1}, dict[tuple[str, datetime.date], int]), ({Point(Decimal(1)): 1}, dict[Point, int]),
+            ({True: 1, False: 2}, dict[bool, int]), ({1.5: 1}, dict[float, int])]
 CHANGING = [(Decimal(1), typing.Any), (ID, str), ("1", int), (True, int), (1.5, int), (19.9, Decimal), (None, int),
             ({1: 2}, dict), (float("nan"), float), ("\ud800", str), (NOW, datetime.date), (Colour.RED, str), (b"a", bytes),
             (datetime.timedelta(1), typing.Any),

@@ -74,6 +74,15 @@ def test_behind_pgbouncer(client, bank, mode):
     bank.check(97, 103)
 
 
+@pytest.mark.parametrize("index", [0, 1])
+def test_a_connection_that_is_closed_in_the_block_is_named(client, bank, index):
+    with pytest.raises(Exception, match="must stay open until"), client.transaction() as tx:
+        bank.transfer(tx)
+        bank.connections[index].close()
+    check_end(client, tx, "ROLLED_BACK")
+    bank.check(100, 100)
+
+
 @MODES
 def test_a_caught_sql_error_rolls_back_everything(client, bank, mode):
     with pytest.raises(assent.Error, match="caught SQL error"), client.transaction(mode) as tx:

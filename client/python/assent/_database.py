@@ -30,6 +30,7 @@ ENDED = (
     "the local transaction failed or ended inside the block: a caught SQL error or cancellation, commit, rollback or "
     "close, or a switch to another schema or database, which hides the guard's table"
 )
+CLOSED = "the connection is lost or has been closed: it must stay open until its block has ended"
 NO_COMMIT = "assent commits this transaction at the end of its block"
 NO_ROLLBACK = (
     "an attempt to end the transaction was refused inside the block, or a deadlock has ended it, so it cannot commit: "
@@ -73,6 +74,8 @@ class DiscardOnInterruption:
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         if error is not None and is_interruption(error):
             await self._database.discard()
+        elif error is not None and self._database.is_closed() and CLOSED not in getattr(error, "__notes__", ()):
+            error.add_note(CLOSED)
 
 
 class Database:

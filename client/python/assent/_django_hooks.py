@@ -8,6 +8,7 @@ import datetime
 import decimal
 import functools
 import itertools
+import sys
 import types
 import weakref
 from collections.abc import Callable, Iterator
@@ -444,6 +445,13 @@ def close(original: Callable[[Any], object], wrapper: Any) -> object:
     return original(wrapper)
 
 
+def commit_and_close(original: Callable[[Any], None], wrapper: Any) -> None:
+    """A view may close its connection after its guarded block.  After an exception, that block must not commit."""
+    if wrapper in blocks and sys.exception() is None:
+        run(commit_held_blocks(wrapper))
+    original(wrapper)
+
+
 def forget_outcome(**_: object) -> None:
     current_outcome.set(None)
 
@@ -489,6 +497,7 @@ replace_method(BaseDatabaseWrapper, "on_commit", add_hook)
 replace_method(BaseDatabaseWrapper, "commit", commit)
 replace_method(BaseDatabaseWrapper, "rollback", roll_back)
 replace_method(BaseDatabaseWrapper, "connect", connect)
+replace_method(BaseDatabaseWrapper, "close", commit_and_close)
 replace_method(BaseDatabaseWrapper, "_close", close)
 replace_method(HttpResponseBase, "close", close_response)
 replace_method(ASGIHandler, "send_response", send_response)

@@ -8,6 +8,7 @@ cursors, and of the second only a consumer's own connection is watched.
 import contextlib
 import functools
 import inspect
+import re
 import sys
 import types
 from collections.abc import Callable
@@ -35,6 +36,7 @@ CLASSES = {
 }
 METHODS = *PSYCOPG2_METHODS, "copy"
 ASYNCPG_METHODS = *METHODS, "fetch", "fetchrow", "fetchval", "fetchmany", "copy_to_table", "copy_records_to_table"
+ROUTINE = re.compile(r"(?:call|do)\b")
 EMPTY_RESULTS = "UPDATE 0", "DELETE 0"
 WRAPPERS = ("psycopg", "pymysql", "MySQLdb", "aiomysql", "asyncpg", "assent._psycopg_hooks", __name__)
 OTHER_CONNECTION = (
@@ -66,7 +68,7 @@ def is_write(owner: Any, method: str, sql: object, result: object) -> bool:
     if method.startswith("copy"):  # these two also read
         return method not in ("copy", "copy_expert") or "stdin" in str(sql).lower()
     is_postgresql = hasattr(owner, "statusmessage") or not hasattr(owner, "rowcount")  # which counts no rows of a CALL
-    if has_writing_clause(sql) or (is_postgresql and method != "callproc" and read_start(str(sql), 4) == "call"):
+    if has_writing_clause(sql) or (is_postgresql and method != "callproc" and ROUTINE.match(read_start(str(sql), 5))):
         return True
     if hasattr(owner, "rowcount"):
         return has_written(owner, sql)

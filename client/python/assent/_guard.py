@@ -46,18 +46,22 @@ UNGUARDED_TRY = (
     "the guard skips a cancel, and a try of this service has written without the guard, so a rollback may leave that "
     "work: enter the guard in the try too"
 )
+FORMATTED_NAME = (
+    "a consumer is stored as {0!r}, so it handles a message again that {1!r} has handled, as it would after a "
+    "renaming of its enum: pass {0!r} as a plain str"
+)
 NO_SENDER = (
     "the guard reports that a message's transaction has not committed, but no message has been sent through this "
     "database: the handler of `query_url` must use that of the sender"
 )
 
-checked_tables: set[tuple[str, str]] = set()  # by `check_sender()`
+checked_senders: set[tuple[str, str]] = set()  # the databases and their tables
 
 
 async def check_sender(local: Local, table: str) -> None:
     """The query may read the entire table, so it runs once for each database."""
-    if (key := (local.name_database(), table)) not in checked_tables:
-        checked_tables.add(key)
+    if (key := (local.name_database(), table)) not in checked_senders:
+        checked_senders.add(key)
         sql = f"select 1 from {table} where branch = '00' and state = ? limit 1"
         if not await local.database.execute(sql, TRIED):
             warn_once(NO_SENDER)
@@ -89,6 +93,8 @@ def parse_delivery(found: object, consumer: str) -> Call:
         raise ValueError("the message has no header `id` or `Assent-Message-Id`, which would reveal a repetition")
     if not isinstance(consumer, str):
         raise TypeError(f"consumer must be a constant str, the same for every delivery, not {type(consumer).__name__}")
+    if f"{consumer}" != str.__str__(consumer):  # rows that earlier releases have stored keep this name
+        warn_once(FORMATTED_NAME.format(f"{consumer}", str.__str__(consumer)))
     if text in ("None", "null", "undefined"):
         warn_once(f"a message has the id {text!r}, so all later ones with that id are skipped: give each its own")
     for name, value, limit in ("the header `id`", text, ID_BYTES_MAX), ("consumer", consumer, ID_BYTES_MAX - 9):

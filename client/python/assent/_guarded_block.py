@@ -51,6 +51,10 @@ ENDED_EARLY = (
     "a guarded block has ended its own transaction and then failed.  If it has committed work after a rollback, that "
     "work stays unnoticed: leave both to the block"
 )
+ENDED_LATER = (
+    "the transaction of a guarded block waits for the response, and a later rollback, close or SQL error on its "
+    "connection has ended it: do later work on another connection"
+)
 NO_CHANGE = (
     "a guarded action or try has changed no row, but counts as done, and a rollback will compensate it: to decline, "
     "raise assent.Refused; if it needs no write, enter the block in assent.outside()"
@@ -472,12 +476,20 @@ class GuardedBlock:
                     raise UnsuccessfulResponse
                 if result == "ONGOING" and self._may_be_partial:
                     warn_once(PARTIAL)
-                if not await self._local.resume():
+                if not (has_continued := await self._local.resume()):
                     handler.doubt_success(self._report_idleness)
-                elif not await finish_rows(self._local, self._rows):
-                    raise Error("CONFLICT", ENDED)
+                if has_continued or not self._local.has_framework:  # the handler may still have a driver's connection
+                    await self._check_held_rows()
         if result is None:
             handler.expect_success(functools.partial(self._report_contradiction, handler, True, False))
+
+    async def _check_held_rows(self) -> None:
+        try:
+            is_unchanged = await self._rows.is_unchanged()
+        except Exception as error:
+            raise Error("CONFLICT", HIDDEN_TABLE if is_missing_table(error) else ENDED_LATER) from error
+        if not is_unchanged:
+            raise Error("CONFLICT", ENDED_LATER)
 
     def defer_failure(self, error: Error, handler: Handler) -> bool:
         """A block that has caught an SQL error may be returning a refusal, which its rollback makes true."""

@@ -32,8 +32,8 @@ Describe = Callable[[Any], tuple[int, object]]
 
 FINAL_OPS = "compensate", "cancel", "confirm"
 UNGUARDED = (
-    "a handler reports success for a {} without having entered the guard, so that work is never repeated: respond with "
-    "an error if it cannot be done yet, and leave it to the guard whether there is any"
+    "a handler reports success for the operation {!r} without having entered the guard, so that work counts as done: "
+    "cache no response, respond with an error if it cannot be done yet, and leave it to the guard whether there is any"
 )
 
 
@@ -214,7 +214,8 @@ class Handler:
             self.final.uncommitted[None] = False  # an exception has prevented the block
         if result == "SUCCESS" and self.status != 202 and self.final is not None:
             self.final.has_succeeded = True
-        if result == "SUCCESS" and self.op in FINAL_OPS and self.final is not None and not self.final.has_block:
+        is_guarded = self.op in FINAL_OPS or (self.op and self.view and self.view.has_block and self.status != 202)
+        if result == "SUCCESS" and is_guarded and self.final is not None and not self.final.has_block:
             warn_once(UNGUARDED.format(self.op))
         for report in self._reports if result in ("FAILURE", "ERROR") else ():
             report()

@@ -28,7 +28,7 @@ from ._missed_rows import COMMITTING, MissedRows, check_lastval, note_outside_re
 from ._overwrites import Overwrites
 from ._savepoints import Effect, Markers, find_scope, follow_savepoints, parse_savepoints
 from ._scope import Block, current, is_incidental, warn_once
-from ._sql_text import calls_routine, has_writing_clause, read_start
+from ._sql_text import calls_routine, has_writing_clause, read_start, reads_catalog
 from ._unseen_writes import WRITE, TableUsage, check_outside_rows
 
 IN_USE = "another block is using the connection: give each thread or task one of its own, as from a pool"
@@ -71,7 +71,7 @@ def check_other_connection(driver: object, kind: str, name: object, sql: object,
         note_outside_result(driver, sql, has_written)
     elif has_written is None:
         enlisted[id(driver)].note_row_count(str(sql), None)
-    if (scope := current.get()) is not None and scope.tables is not None and is_other:
+    if (scope := current.get()) is not None and scope.tables is not None and is_other and not reads_catalog(sql):
         scope.tables.check_outside(f"{'postgresql' if kind == 'postgresql' else 'mysql'}:{name}")
     if has_written and is_other and (of_call := get_handler_scope()) and not is_incidental():
         of_call.record_write(f"the database {name!r}")

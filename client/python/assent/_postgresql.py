@@ -110,14 +110,19 @@ class Psycopg(PostgreSql):
     async def _fetch(self, sql: str, *values: str | int) -> list[Row]:
         import psycopg
 
-        # Independent of the connection's cursor and row factories; a pooler may not have prepared statements.
+        # Independent of the connection's cursor and row factories.
         factory: Any = psycopg.AsyncCursor if self.is_async else psycopg.Cursor
         cursor = factory(self.connection, row_factory=psycopg.rows.tuple_row)
-        await resolve(cursor.execute(sql.replace("?", "%s"), values or None, prepare=False))
+        prepare = None if values and self._has_prepared_statements() else False
+        await resolve(cursor.execute(sql.replace("?", "%s"), values or None, prepare=prepare))
         self.row_count = cursor.rowcount
         # A pipeline has no result yet.  `description` would look up the type of each column.
         has_rows = cursor.pgresult is not None and cursor.pgresult.nfields
         return await resolve(cursor.fetchall()) if has_rows else []
+
+    def _has_prepared_statements(self) -> bool:
+        """A pooler may not support them, so the library prepares its own only where the application has done so."""
+        return bool(getattr(getattr(self.connection, "_prepared", None), "_names", None))
 
     def is_idle(self) -> bool:
         return bool(self.connection.info.transaction_status == 0)  # libpq's PQTRANS_IDLE

@@ -12,6 +12,7 @@ ROUTINE_CALL = re.compile(
     r"\s*(?:(?:call|do)\b|select\s+(?:\*\s+from\s+)?(?!count\b|sum\b|max\b|pg_catalog\b)[\w.]+\s*\()", re.IGNORECASE
 )
 WRITING_CLAUSE = re.compile(r"\s*with\b.*?\(\s*(?:insert|update|delete|merge)\b", re.IGNORECASE | re.DOTALL)
+CATALOG_QUERY = re.compile(r"^\s*(?:show|describe)\b|\b(?:pg_catalog\.pg_|information_schema\.)", re.IGNORECASE)
 # MySQL runs the text of a comment that begins with "!".
 LEADING = re.compile(r"(?:\s|(?:--|#)[^\n]*|/\*M?!\d*|/\*.*?\*/)*+", re.DOTALL)
 
@@ -29,6 +30,10 @@ def strip_values(sql: str) -> str:
 
 def has_writing_clause(sql: object) -> bool:
     return isinstance(sql, str) and WRITING_CLAUSE.match(sql) is not None
+
+
+def reads_catalog(sql: object) -> bool:
+    return isinstance(sql, str) and CATALOG_QUERY.search(sql) is not None
 
 
 def calls_routine(sql: object) -> bool:

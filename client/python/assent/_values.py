@@ -29,6 +29,7 @@ LISTS: dict[object, type] = {
 }
 MAPPINGS = (dict, collections.abc.Mapping, collections.abc.MutableMapping)
 PLAIN_LOOKUPS = (dict.__getitem__, types.MappingProxyType.__getitem__, collections.UserDict.__getitem__)
+EQUALITIES: tuple[object, ...] = (str.__eq__, list.__eq__, tuple.__eq__)
 # It takes the place of the zone in the second of two equal local times, when the clocks go back.
 FOLD = "fold"
 # The members of a pydantic model that has unset fields.  Their values are stored too, because a default may vary.
@@ -199,7 +200,9 @@ def load_key(key: str, kind: Any) -> Any:
         return load(next((one.value for one in list[Any](kind) if str(one.value) == key), key), kind)
     if (typing.get_origin(kind) or kind) is tuple or hasattr(kind, "_fields"):
         return load(json.loads(key), kind)
-    return load(int(key) if kind is int else key, kind)
+    if kind is bool:
+        return load({"True": True, "False": False}.get(key, key), kind)
+    return load(kind(key) if kind in (int, float) else key, kind)
 
 
 def load_fields(data: dict[str, Any], kind: Any, arguments: tuple[Any, ...] = ()) -> dict[str, Any]:
@@ -219,6 +222,8 @@ def is_same(given: Any, loaded: Any) -> bool:
     """Equality that includes the types."""
     if type(given) is int and type(loaded) is Decimal:
         return given == loaded
+    if type(loaded) in (str, list, tuple) and isinstance(given, type(loaded)) and type(given).__eq__ not in EQUALITIES:
+        warn_once(f"a step's callback gets a {type(given).__name__} as a plain {type(loaded).__name__}, without its ==")
     if isinstance(given, str) and type(loaded) is str and not isinstance(given, enum.Enum):
         return given == loaded
     if isinstance(given, collections.abc.Mapping) and isinstance(loaded, dict):
