@@ -197,6 +197,9 @@ class ParticipantTest {
                 case "nothing" -> () -> { };
                 default -> write;
             };
+            if (way.equals("cached")) {
+                return "status 200";
+            }
             (way.matches("before|servletBefore|unguarded") ? write : way.equals("functionBefore") ? function : read).run();
             if (way.equals("entityBefore")) {
                 change.run();
@@ -381,6 +384,7 @@ class ParticipantTest {
             boolean warns = !"intended".equals(list);
             check(port, new Situation("nothing", "action", "has run no statement", 0, 0), false, warns);
             check(port, new Situation("unguarded", "compensate", "without having entered", 2, 2), false, warns);
+            check(port, new Situation("cached", "action", "without having entered", 0, 0), false, warns);
             check(port, new Situation("loop", "action", "enters the guard again", 1, 1), false, warns);
             check(port, new Situation("static/isRun", "action", null, 1, 1), false, false);
             check(port, new Situation("static/isSuccess", "action", "has not returned RUN", 2, 2), false, warns);

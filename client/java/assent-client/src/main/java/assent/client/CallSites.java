@@ -21,7 +21,7 @@ final class CallSites {
     private static final System.Logger LOG = System.getLogger("assent.client");
     private static final int CALLS_MAX = 4096;
     private static final int METHODS_MAX = 8;
-    private static final Pattern PROXIES = Pattern.compile("assent\\.client\\.|java\\.|jdk\\.|kotlin\\.|.*\\$\\$"
+    private static final Pattern PROXIES = Pattern.compile("assent\\.client\\.|java\\.|jdk\\.|kotlin\\."
             + "|org\\.springframework\\.(?:aop|cglib|jdbc|transaction)\\.");
     private static final Pattern DISPATCHERS = Pattern.compile("assent\\.(?:jta|spring)\\.|jakarta\\.|com\\.rabbitmq\\."
             + "|io\\.grpc\\.|org\\.(?:apache|glassfish|junit|quartz|springframework)\\.");
@@ -97,10 +97,14 @@ final class CallSites {
     /** From the innermost, up to the framework that has called them. */
     private static List<StackFrame> listCallers(int limit) {
         List<StackFrame> callers = new ArrayList<>();
-        StackWalker.getInstance().walk(frames -> frames.filter(frame -> !PROXIES.matcher(frame.getClassName()).lookingAt())
+        StackWalker.getInstance().walk(frames -> frames.filter(frame -> !isProxy(frame.getClassName()))
                 .limit(limit).allMatch(frame -> (callers.isEmpty() || !DISPATCHERS.matcher(frame.getClassName()).lookingAt())
                         && callers.add(frame)));
         return callers;
+    }
+
+    private static boolean isProxy(String className) {
+        return className.contains("$$") || PROXIES.matcher(className).lookingAt();
     }
 
     /** Those of an object's own fields that are plain. */

@@ -2,17 +2,15 @@ package assent.client;
 
 import assent.client.internal.CallThreads;
 import assent.client.internal.GuardEntry;
+import assent.client.internal.RollbackWarnings;
 import java.sql.Connection;
-import java.sql.ResultSet;
 import java.sql.SQLException;
-import java.sql.Statement;
 import java.util.Map;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 
 /** Runs the guard's work in a transaction of its own, which has ended when the call returns. */
 final class LocalTransaction {
-    private static final int INCOMPLETE_ROLLBACK = 1196;
     private static final boolean HAS_SPRING = isPresent("org.springframework.jdbc.datasource.DataSourceUtils")
             && isPresent("org.springframework.context.ApplicationContextInitializer");
 
@@ -107,16 +105,10 @@ final class LocalTransaction {
     }
 
     private static void checkKeptChanges(Connection connection) throws SQLException {
-        if (!connection.getMetaData().getDatabaseProductName().matches("MariaDB|MySQL")) {
-            return;
-        }
-        try (Statement statement = connection.createStatement(); ResultSet warnings = statement.executeQuery("show warnings")) {
-            while (warnings.next()) {
-                if (warnings.getInt(2) == INCOMPLETE_ROLLBACK) {
-                    CallSites.warnOnce("a failed effect has left changes in a table without transactions, such as MyISAM, and a "
-                            + "repetition makes them again. Convert that table to InnoDB");
-                }
-            }
+        if (connection.getMetaData().getDatabaseProductName().matches("MariaDB|MySQL")
+                && RollbackWarnings.hasKeptChanges(connection)) {
+            CallSites.warnOnce("a failed effect has left changes in a table without transactions, such as MyISAM, and a "
+                    + "repetition makes them again. Convert that table to InnoDB");
         }
     }
 

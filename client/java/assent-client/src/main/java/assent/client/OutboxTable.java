@@ -127,7 +127,7 @@ record OutboxTable(String owners, String namespace, String name, String resource
         String marks = "?" + ", ?".repeat(values.size() - 1);
         if (postgresql) {
             values.addAll(List.of(namespace, xidPrefix, location));
-            return change(connection, insert + "select " + marks + owner + " and ? = "
+            return change(OwnSql.SEND, connection, insert + "select " + marks + owner + " and ? = "
                     + (location.isEmpty() ? "''" : POSTGRESQL_SERVER), values) > 0 ? xid : null;
         }
         List<String> lastId;
@@ -182,8 +182,12 @@ record OutboxTable(String owners, String namespace, String name, String resource
     }
 
     static int change(Connection connection, String sql, List<?> values) throws SQLException {
+        return change(OwnSql.OTHER, connection, sql, values);
+    }
+
+    private static int change(OwnSql kind, Connection connection, String sql, List<?> values) throws SQLException {
         try (PreparedStatement statement = connection.prepareStatement(sql)) {
-            return OwnSql.OTHER.run(bind(statement, values)::executeUpdate);
+            return kind.run(bind(statement, values)::executeUpdate);
         }
     }
 

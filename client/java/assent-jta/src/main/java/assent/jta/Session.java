@@ -6,6 +6,7 @@ import static assent.jta.internal.Jdbc.forward;
 import static assent.jta.internal.Jdbc.startsWithWrite;
 
 import assent.client.internal.OwnSql;
+import assent.client.internal.RollbackWarnings;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.LatestReads;
 import assent.jta.internal.ServerWrites;
@@ -55,7 +56,6 @@ final class Session implements InvocationHandler {
     /** What Agroal calls between two branches, apart from the auto-commit mode. None of it can begin a transaction. */
     private static final Set<String> POOL_CALLS =
             Set.of("getWarnings", "clearWarnings", "isValid", "isClosed", "hashCode", "toString", "close", "abort");
-    private static final int INCOMPLETE_ROLLBACK = 1196;
     private static final long CANCEL_WAIT_MS = 5000;
     private static final long CANCEL_REPEAT_NS = TimeUnit.MILLISECONDS.toNanos(200);
 
@@ -442,8 +442,8 @@ final class Session implements InvocationHandler {
         Consumer<SQLException> failBranch = branch == null ? null : branch::fail;
         boolean autoCommit = branch == null && driver.getAutoCommit();
         WriteRule rule = isOutside(branch) ? outsideRule : autoCommit ? jta.framework().findAutoCommitRule() : null;
-        Execution<Object, Throwable> checked = () -> run(statement, () -> watch.execute(rule, failBranch, method, text,
-                () -> watch.execute(jta.framework().workerWrites().findRule(), failBranch, method, text, execution)));
+        Execution<Object, Throwable> checked = () -> run(statement,
+                () -> watch.execute(rule, jta.framework().workerWrites(), failBranch, method, text, execution));
         if (branch != null) {
             return branch.execute(text, statement, checked);
         }
@@ -464,18 +464,13 @@ final class Session implements InvocationHandler {
         return hasKeptChanges();
     }
 
-    /** MariaDB and MySQL, right after a rollback: whether it has left changes in a table of an engine such as MyISAM. */
     boolean hasKeptChanges() {
-        try (Statement statement = driver.createStatement(); ResultSet warnings = statement.executeQuery("show warnings")) {
-            while (warnings.next()) {
-                if (warnings.getInt(2) == INCOMPLETE_ROLLBACK) {
-                    return true;
-                }
-            }
+        try {
+            return RollbackWarnings.hasKeptChanges(driver);
         } catch (SQLException e) {
             AssentJta.LOG.log(Level.DEBUG, "Cannot read the warnings of a rollback", e);
+            return false;
         }
-        return false;
     }
 
     /**

@@ -120,10 +120,9 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
             throws Throwable {
         String sql = Jdbc.findSql(prepared, args);
         LocalScope scope = !outside && TransactionSynchronizationManager.isSynchronizationActive() ? LocalScope.find() : null;
-        pools.unguardedWrites().noteConnection(outside ? null : this);
-        Execution checked = () -> watch.execute(outside && pools.isInScope() ? this : null, null, method, sql,
-                () -> watch.execute(pools.workerWrites().findRule(), null, method, sql,
-                        () -> Jdbc.forward(statement, method, args)));
+        pools.unguardedWrites().guardedWork().noteConnection(outside ? null : this);
+        Execution checked = () -> watch.execute(outside && pools.isInScope() ? this : null, pools.workerWrites(), null, method,
+                sql, () -> Jdbc.forward(statement, method, args));
         return scope == null ? checked.run() : scope.runOwnStatement(statement, target, sql, checked);
     }
 

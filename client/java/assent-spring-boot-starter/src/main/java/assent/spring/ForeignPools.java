@@ -65,7 +65,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
 
         @Override
         public void noteEnd(Object connection, String method) {
-            unguardedWrites.noteEnd(connection, method);
+            unguardedWrites.guardedWork().noteEnd(connection, method);
         }
     }
 
@@ -85,7 +85,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         }
         jta = beans.getBeanProvider(AssentJta.class).getIfUnique();
         if (jta != null || hasOutbox) {
-            unguardedWrites.watchEntities();
+            unguardedWrites.guardedWork().watchEntities();
         }
         beans.getBeanProvider(AssentClient.class).stream().findFirst().ifPresent(client -> escapes = new EscapeLog(client));
     }
@@ -99,7 +99,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     /** Spring's delegating data sources may lend a transaction's own connection, so only their targets are watched. */
     @Override
     public Object postProcessAfterInitialization(Object bean, String name) {
-        unguardedWrites.noteBean(bean);
+        unguardedWrites.guardedWork().noteBean(bean);
         if (bean instanceof Outbox) {
             hasOutbox = true;
         }

@@ -232,6 +232,7 @@ final class GuardedWork {
         }
     }
 
+    /** Otherwise that begins with the first guarded call. */
     void watchEntities() {
         if (HAS_ENTITIES) {
             lostUpdates.start();
@@ -286,6 +287,7 @@ final class GuardedWork {
         return GuardBegin.isRunning() || OwnSql.find() == OwnSql.GUARD || thread.findOpen() != null || thread.checksLeft > 0;
     }
 
+    /** The thread's next statement runs on this connection, or on one that is known to be outside if it is null. */
     void noteConnection(Object connection) {
         threads.get().connection = connection;
     }

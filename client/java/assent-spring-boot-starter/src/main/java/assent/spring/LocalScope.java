@@ -83,7 +83,7 @@ final class LocalScope implements TransactionSynchronization {
         }
         try {
             Object result = execution.run();
-            writer = writer == null && Jdbc.seemsToWrite(sql, result) ? connection : writer;
+            writer = writer == null && (OwnSql.find() == OwnSql.GUARD || Jdbc.seemsToWrite(sql, result)) ? connection : writer;
             if (OwnSql.find() == null) {
                 savepoints.noteResult(sql, result);
                 increments.noteResult(sql, Boolean.FALSE.equals(result) ? (Object) statement.getUpdateCount() : result);
@@ -131,9 +131,9 @@ final class LocalScope implements TransactionSynchronization {
     void checkMarker(DoubtPolicy doubts, String work) {
         if (hasMarker && !hasLostWrites && !hasRolledBack && runSql(writer, "release savepoint assent_call") != null) {
             doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, work + " has gone on after a procedure or DDL has "
-                    + "committed or rolled back its earlier writes, or a deadlock in a query with a fetch size or a lock wait "
-                    + "timeout has rolled them back. Run DDL before the transaction, let a procedure signal its error, read all "
-                    + "rows of a query, and catch no timeout");
+                    + "committed or rolled back its earlier writes, as SET autocommit does, or a deadlock in a query with a "
+                    + "fetch size or a lock wait timeout has rolled them back. Run DDL before the transaction, let a procedure "
+                    + "signal its error, read all rows of a query, and catch no timeout");
         }
         hasMarker = false;
     }

@@ -80,11 +80,13 @@ final class PayloadCheck {
             }
             return json;
         }
-        checkTypeIds(payload, json);
         List<Object> parts = new ArrayList<>(List.of(payload));
         try {
             for (int i = 0; i < Math.min(parts.size(), OBJECTS_MAX); i++) {
                 checkPart(parts.get(i), json, names, parts);
+                if (i == 0 && payload.getClass().getClassLoader() == null) {
+                    parts.stream().skip(1).forEach(element -> checkTypeId(element, json));
+                }
             }
         } catch (RuntimeException | LinkageError e) {
             LOG.log(Level.DEBUG, "Cannot examine a payload", e);
@@ -93,16 +95,12 @@ final class PayloadCheck {
     }
 
     /** Only a field or an array tells Jackson the declared type of its elements. */
-    private void checkTypeIds(Object payload, String json) {
-        Collection<?> elements = payload.getClass().getClassLoader() != null ? List.of()
-                : payload instanceof Map<?, ?> map ? map.values() : payload instanceof Collection<?> all ? all : List.of();
-        elements.stream().limit(OBJECTS_MAX).filter(Objects::nonNull).forEach(element -> {
-            JsonTypeInfo type = AnnotationUtils.findAnnotation(element.getClass(), JsonTypeInfo.class);
-            String name = type == null ? null : type.property().isEmpty() ? type.use().getDefaultPropertyName() : type.property();
-            if (name != null && type.include() == JsonTypeInfo.As.PROPERTY && !json.contains('"' + name + '"')) {
-                warn(element, "lacks its type id, because the payload is a collection or map. Send a record or an array");
-            }
-        });
+    private void checkTypeId(Object element, String json) {
+        JsonTypeInfo type = AnnotationUtils.findAnnotation(element.getClass(), JsonTypeInfo.class);
+        String name = type == null ? null : type.property().isEmpty() ? type.use().getDefaultPropertyName() : type.property();
+        if (name != null && type.include() == JsonTypeInfo.As.PROPERTY && !json.contains('"' + name + '"')) {
+            warn(element, "lacks its type id, because the payload is a collection or map. Send a record or an array");
+        }
     }
 
     /** Adds its members to {@code parts}. A library's collection stays unread, because that might load it. */

@@ -35,7 +35,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     private final Set<String> earlyWriters = ConcurrentHashMap.newKeySet();
     private final GuardedWork guardedWork =
             new GuardedWork(doubts, reason -> new SeparateWrite(DoubtfulWork.LISTENER_WRITES, reason, Refusal.IF_LISTED, null));
-    private volatile boolean hasGuardedHandler;
+    /** The handlers that have entered the guard. */
+    private final Set<String> guardedHandlers = ConcurrentHashMap.newKeySet();
     /** The route of a try that has written without the guard. Only a guarded cancel shows that this is a mistake. */
     private volatile String unguardedTry;
 
@@ -59,26 +60,12 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         boolean isSeen = guardedWork.noteEntry(entry);
         if (HandlerWatch.CURRENT.get() instanceof Handler handler) {
             handler.noteEntry(entry, isSeen);
-            hasGuardedHandler = true;
+            guardedHandlers.add(handler.name);
         }
     }
 
-    /** The thread's next statement runs on this connection, or on one that is known to be outside if it is null. */
-    void noteConnection(Object connection) {
-        guardedWork.noteConnection(connection);
-    }
-
-    void noteEnd(Object connection, String method) {
-        guardedWork.noteEnd(connection, method);
-    }
-
-    void noteBean(Object bean) {
-        guardedWork.noteBean(bean);
-    }
-
-    /** Otherwise that begins with the first guarded call. */
-    void watchEntities() {
-        guardedWork.watchEntities();
+    GuardedWork guardedWork() {
+        return guardedWork;
     }
 
     boolean watchesThread() {
@@ -305,10 +292,11 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             if (isRepeated && hasWritten) {
                 doubts.warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, "a repeated " + op + " at " + name + " has written "
                         + "without a guard, so its work may be applied twice. Use Guard.handle");
-            } else if (hasGuardedHandler && op.matches("compensate|cancel|confirm")) {
+            } else if (op.matches("compensate|cancel|confirm") ? !guardedHandlers.isEmpty()
+                    : isAction() && hasRoute && !hasRun && guardedHandlers.contains(name)) {
                 doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " reports success without "
-                        + "having entered the guard, so it is never repeated. Respond with an error if it cannot be done yet, "
-                        + "and leave it to the guard whether there is work");
+                        + "having entered the guard, so it is never repeated. Cache no response, respond with an error if it "
+                        + "cannot be done yet, and leave it to the guard whether there is work");
             }
         }
 

@@ -19,7 +19,7 @@ final class LastValue {
     static void check(Connection connection, String sql) {
         if (hasWarned || sql == null) {
             return;
-        } else if (OwnSql.find() == OwnSql.OTHER && sql.startsWith("insert into") && sql.contains("xid_prefix")) {
+        } else if (OwnSql.find() == OwnSql.SEND) {
             SENDER.set(System.identityHashCode(connection));
         } else if (OwnSql.find() == null && SENDER.get() != null && SENDER.get() == System.identityHashCode(connection)) {
             SENDER.remove();

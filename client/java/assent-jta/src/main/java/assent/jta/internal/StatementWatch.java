@@ -41,12 +41,17 @@ public final class StatementWatch {
     /**
      * Runs an {@code execute} method of the statement.
      *
-     * @param rule null if the statement may write
+     * @param rule that of the connection, or null if it may write; {@code workers} has that of the thread
      * @param failBranch makes the connection's JTA transaction rollback-only; null if it has none
      */
-    public Object execute(WriteRule rule, Consumer<SQLException> failBranch, Method method, String sql, Execution execution)
-            throws Throwable {
+    public Object execute(WriteRule rule, WorkerWrites workers, Consumer<SQLException> failBranch, Method method, String sql,
+            Execution execution) throws Throwable {
         LastValue.check(connection, sql);
+        return applyRule(rule, failBranch, method, sql, () -> applyRule(workers.findRule(), failBranch, method, sql, execution));
+    }
+
+    private Object applyRule(WriteRule rule, Consumer<SQLException> failBranch, Method method, String sql, Execution execution)
+            throws Throwable {
         if (rule == null || isControl(sql)) {
             return execution.run();
         }

@@ -44,8 +44,8 @@ public final class Comparison {
             new Property((value, copy) -> ignoresCase(value) && !ignoresCase(copy),
                     "that its map or set ignores the case of keys, as a row of JdbcTemplate does, so a lookup in a callback may "
                             + "miss. Pass a record or a plain map"),
-            new Property(Comparison::losesSubclass, "its class CLASS, whose own lookups its callbacks do not get. Declare that "
-                    + "class, or pass a plain collection or map"),
+            new Property(Comparison::losesSubclass, value -> "its class " + value.getClass().getName() + ", whose own lookups "
+                    + "its callbacks do not get. Declare that class, or pass a plain collection or map"),
             new Property(Comparison::losesOrder,
                     "the order of a map or set. Declare it as Map, Set or its own class, or pass a list"),
             compare(ByteBuffer.class, bytes -> List.of(bytes.order(), bytes.position()),
@@ -67,7 +67,10 @@ public final class Comparison {
     record Loss(String explanation) {
     }
 
-    private record Property(BiPredicate<Object, Object> isLost, String explanation) {
+    private record Property(BiPredicate<Object, Object> isLost, Function<Object, String> explanation) {
+        Property(BiPredicate<Object, Object> isLost, String explanation) {
+            this(isLost, value -> explanation);
+        }
     }
 
     Comparison(Consumer<Object> visitor) {
@@ -82,7 +85,7 @@ public final class Comparison {
     String findDifference(Object value, Object copy) {
         for (Property property : PROPERTIES) {
             if (property.isLost.test(value, copy)) {
-                visitor.accept(new Loss(property.explanation.replace("CLASS", value.getClass().getName())));
+                visitor.accept(new Loss(property.explanation.apply(value)));
                 break;
             }
         }

@@ -1,0 +1,26 @@
+package assent.client.internal;
+
+import java.sql.Connection;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.sql.Statement;
+
+/** Not part of the API. Reads what MariaDB or MySQL says about the rollback that a connection has just run. */
+public final class RollbackWarnings {
+    private static final int INCOMPLETE_ROLLBACK = 1196;
+
+    private RollbackWarnings() {
+    }
+
+    /** Whether it has left changes in a table of an engine such as MyISAM. */
+    public static boolean hasKeptChanges(Connection connection) throws SQLException {
+        try (Statement statement = connection.createStatement(); ResultSet warnings = statement.executeQuery("show warnings")) {
+            while (warnings.next()) {
+                if (warnings.getInt(2) == INCOMPLETE_ROLLBACK) {
+                    return true;
+                }
+            }
+            return false;
+        }
+    }
+}
