@@ -94,19 +94,32 @@ static int pq_insert(void *db, const struct assent_guard_barrier *row, bool *ins
     return rc;
 }
 
+static int report_diversion(const char *table, struct assent_guard_result *result)
+{
+    snprintf(result->detail, sizeof result->detail,
+             "a trigger or rule on %s diverts its rows, which hides repetitions: remove it", table);
+    return ASSENT_CORRUPT;
+}
+
+#define BARRIER_KEY " where gid = $1 and branch_id = $2 and op = $3 and barrier_id = $4"
+
+/* A row that only an inheriting table has may be the very one whose insert has returned nothing. */
 static int pq_reason(void *db, const struct assent_guard_barrier *row,
                      char reason[ASSENT_GUARD_WORD_BYTES_MAX + 1], struct assent_guard_result *result)
 {
-    char sql[512];
-    const char *values[] = {row->gid, row->branch, row->op, row->barrier_id};
+    char sql[768];
+    const char *values[] = {row->gid, row->branch, row->op, row->barrier_id, row->table};
     PGresult *answer = NULL;
     snprintf(sql, sizeof sql,
-             "select reason from %s where gid = $1 and branch_id = $2 and op = $3 and barrier_id = $4",
-             row->table);
-    int rc = run(db, sql, 4, values, &answer, result);
+             "select reason, (select relkind = 'r' from pg_catalog.pg_class where oid = to_regclass($5)) "
+             "and not exists (select from only %s" BARRIER_KEY ") from %s" BARRIER_KEY,
+             row->table, row->table);
+    int rc = run(db, sql, 5, values, &answer, result);
     if (rc != ASSENT_OK)
         return rc;
-    if (PQntuples(answer) == 1)
+    if (PQntuples(answer) > 0 && strcmp(PQgetvalue(answer, 0, 1), "t") == 0)
+        rc = report_diversion(row->table, result);
+    else if (PQntuples(answer) == 1)
         snprintf(reason, ASSENT_GUARD_WORD_BYTES_MAX + 1, "%s", PQgetvalue(answer, 0, 0));
     else
         rc = ASSENT_BUSY; /* it went away between the two statements: ask again */
@@ -140,10 +153,7 @@ static int pq_put(void *db, const struct assent_guard_call *call, enum assent_gu
         return rc;
     if (PQntuples(answer) != 1) {
         PQclear(answer);
-        snprintf(result->detail, sizeof result->detail,
-                 "a trigger or rule on %s diverts its rows, which hides repetitions: remove it",
-                 branch_table(call));
-        return ASSENT_CORRUPT;
+        return report_diversion(branch_table(call), result);
     }
     row_read(answer, row);
     row->found = strcmp(PQgetvalue(answer, 0, 2), "1") != 0;

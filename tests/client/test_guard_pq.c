@@ -127,6 +127,14 @@ static void a_table_that_diverts_its_rows_is_refused(void **state)
                   " for each row execute function divert()");
     assert_int_equal(assent_guard_pq_branch(conn, &call, &result), ASSENT_CORRUPT);
     assert_non_null(strstr(result.detail, "diverts its rows"));
+
+    exec_pq(conn, "create table child () inherits (" ASSENT_GUARD_BARRIER_TABLE ")");
+    exec_pq(conn, "create function move() returns trigger language plpgsql as "
+                  "'begin insert into child select new.*; return null; end'");
+    exec_pq(conn, "create trigger move before insert on " ASSENT_GUARD_BARRIER_TABLE
+                  " for each row execute function move()");
+    assert_int_equal(assent_guard_pq_enter(conn, &call, &result), ASSENT_CORRUPT);
+    assert_non_null(strstr(result.detail, "diverts its rows"));
     exec_pq(conn, "rollback");
     PQfinish(conn);
 }
