@@ -15,6 +15,7 @@ from django.db import transaction
 from psycopg2 import connect
 from psycopg2.extras import RealDictConnection, RealDictCursor
 from psycopg2.pool import SimpleConnectionPool
+from sqlalchemy import orm
 from stacks import enter, expect_report
 from test_guard import make_request
 
@@ -325,6 +326,30 @@ def test_a_reload_that_drops_a_change_is_reported(run_consumer, caplog):
     assert run_consumer(test) == 60
 
 
+@pytest.mark.parametrize("cascade, report", [("all", "logged"), ("save-update", "")])
+def test_a_cascade_that_drops_a_change_is_reported(sqlite, caplog, cascade, report):
+    class Base(orm.DeclarativeBase):
+        pass
+
+    class Wallet(Base):
+        __table__ = stacks.Account.__table__.to_metadata(Base.metadata)
+
+    class Rental(Base):
+        __tablename__ = "rental"
+        id = orm.mapped_column(sqlalchemy.ForeignKey("account.id"), primary_key=True)
+        wallet = orm.relationship(Wallet, cascade=cascade)
+
+    Base.metadata.create_all(engine := sqlalchemy.create_engine(sqlite.url))
+    with orm.Session(engine) as session, expect_report(report, "refresh() has dropped", caplog):
+        with assent.Guard(key=None).consume(session, {"id": "1"}, consumer="rentals"):
+            session.add(rental := Rental(wallet=Wallet(id="a", balance=100)))
+            session.flush()
+            rental.wallet.balance -= 30
+            session.refresh(rental)
+    assert sqlite.run("select balance from account") == [(100 if report else 70,)]
+    engine.dispose()
+
+
 @pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "psycopg", "postgresql")], ids=str)
 def test_a_query_that_drops_a_change_is_reported(run_consumer, caplog):
     async def test(layer, guard, account):
@@ -509,7 +534,8 @@ def test_each_way_to_write_through_another_connection_is_reported(run_consumer, 
             ways += [(prepare, update, "logged"), (prepare, update + " and false", ""), (prepare, "select 1", ""),
                      (lambda table: other.handle.copy_records_to_table(table, records=[]), "account", "logged")]
         elif layer.driver.startswith("psycopg"):
-            ways += [(copy, "copy account from stdin", "logged"), (copy, "copy (select 1 where false) to stdout", "")]
+            ways += [(copy, "copy account from stdin", "logged"), (copy, "copy (select 1 where false) to stdout", ""),
+                     (copy, f"copy ({update} and false returning id) to stdout", "logged")]
         else:
             ways = [(call, "credit", "logged"), (call, "idle", "")]
         if layer.driver in ("pymysql", "mysqlclient"):

@@ -263,6 +263,11 @@ def test_an_id_that_stands_for_a_missing_one(connection, caplog):
         pass
 
 
+def test_an_id_that_is_the_text_of_bytes(connection, caplog):
+    with expect_report("logged", "the str() of bytes", caplog), UNSIGNED.consume(connection, {"id": "b'1'"}, consumer="fees"):
+        pass
+
+
 def test_a_block_in_a_stream(connection, caplog):
     def stream(request):
         yield "working"

@@ -868,39 +868,6 @@ def test_an_error_that_is_caught_after_the_block_undoes_only_its_statement(parti
     assert (participant.call(plan), participant.read_stored()) == (status, balance)
 
 
-@pytest.mark.parametrize("kind", [kind for kind in KINDS if "owned" in kind])
-@pytest.mark.parametrize("ending", ["rollback", "rollback, query", "commit", "error"])
-def test_the_connection_of_the_guard_may_end_after_the_block(participant, ending):
-    async def plan(participant, handle, open_block):
-        await respond_inside(200)(participant, handle, open_block)
-        if ending == "error":
-            with pytest.raises(Exception, match="(?i)syntax"):
-                await participant.add(handle, "(")
-        else:
-            await resolve(getattr(participant.connection, ending.partition(",")[0])())
-        if "query" in ending:
-            await participant.add(handle, 0)
-        return 200, {}
-
-    is_kept = ending == "commit" or (ending == "error" and participant.driver != "psycopg")
-    assert (participant.call(plan), participant.read_stored()) == ((200, 110) if is_kept else (500, 100))
-
-
-@pytest.mark.parametrize("kind", [kind for kind in KINDS if "alias" in kind])
-@pytest.mark.parametrize("is_refused", [False, True])
-def test_a_view_may_close_its_connection_after_the_block(participant, is_refused):
-    async def plan(participant, handle, open_block):
-        try:
-            await respond_inside(200)(participant, handle, open_block)
-            if is_refused:
-                raise assent.Refused("no")
-            return 200, {}
-        finally:
-            django.db.connections.close_all()
-
-    assert (participant.call(plan), participant.read_stored()) == ((409, 100) if is_refused else (200, 110))
-
-
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient", "flask-session-pymysql"])
 def test_another_alias_or_engine_of_the_database_sees_the_block(participant, monkeypatch):
     async def plan(participant, handle, open_block):

@@ -164,6 +164,16 @@ def test_a_value_with_an_equality_of_its_own_causes_a_warning(caplog, base):
     assert f"Plate{base.__name__} as a plain" in caplog.text and "Label" not in caplog.text
 
 
+def test_a_zone_of_another_library_causes_a_warning(caplog):
+    class Summer(datetime.tzinfo):
+        def utcoffset(self, time):
+            return time and datetime.timedelta(hours=2)
+
+    for zone, is_reported in (datetime.timezone(datetime.timedelta(hours=2)), False), (Summer(), True):
+        _values.store(datetime.datetime(2026, 7, 1, tzinfo=zone), [datetime.datetime])
+        assert ("only the offset of its" in caplog.text) == is_reported
+
+
 def test_the_second_of_two_equal_local_times_stays_the_second(caplog):
     for fold in 0, 1:
         time = datetime.datetime(2026, 10, 25, 2, 30, fold=fold)
@@ -221,8 +231,7 @@ FAITHFUL = [(BERLIN, datetime.datetime), (datetime.timedelta(days=-3, microsecon
             (Order(Price="1.10"), Order), ((1, "a"), tuple[int, str]), ((1,), tuple[int]), ((ID, ID), tuple[uuid.UUID, ...]),
             ({1, 2}, set[int]), (Point(Decimal(1)), Point), ({"id": ID}, Row), ("a", typing.Literal["a"]),
             ({"a": [1, 1.0, None]}, typing.Any), (ID, typing.NewType("Id", uuid.UUID)),
-            ({("a", NOW.date()): 1}, dict[tuple[str, datetime.date], int]), ({Point(Decimal(1)): 1}, dict[Point, int]),
-            ({True: 1, False: 2}, dict[bool, int]), ({1.5: 1}, dict[float, int])]
+            ({("a", NOW.date()): 1}, dict[tuple[str, datetime.date], int]), ({Point(Decimal(1)): 1}, dict[Point, int])]
 CHANGING = [(Decimal(1), typing.Any), (ID, str), ("1", int), (True, int), (1.5, int), (19.9, Decimal), (None, int),
             ({1: 2}, dict), (float("nan"), float), ("\ud800", str), (NOW, datetime.date), (Colour.RED, str), (b"a", bytes),
             (datetime.timedelta(1), typing.Any),
@@ -573,3 +582,11 @@ def test_a_saga_that_outlives_the_rollback_of_its_block_is_logged(assent_client,
                     assent_client.saga([assent.Step("", "")])
                 if fails:
                     raise KeyError
+
+
+def test_a_step_without_a_transaction_reports_a_rollback(postgresql, caplog):
+    def move(connection):
+        connection.rollback()
+
+    assent.Steps(postgresql.connect).saga_step(compensate=move, require_transaction=False)(move)()
+    assert "commits after rollback() has undone" in caplog.text

@@ -9,7 +9,7 @@ from django.conf import settings
 from django.db import connections, transaction
 from django.db.backends.signals import connection_created
 
-from ._blocking import is_blocking
+from ._blocking import is_blocking, run
 from ._database import ENDED, NO_ROLLBACK, DiscardOnInterruption
 from ._django_hooks import Usage, blocks, commit_held_blocks, create_server, identify_database, stop_watching
 from ._drivers import wrap_connection
@@ -49,7 +49,7 @@ class DjangoLocal(Local):
         self._earlier_hooks = len(wrapper.run_on_commit)
         self._usage = Usage()
         self._has_committed_branch = False
-        self.source = identify_database(wrapper)
+        self.source = self._usage.source = identify_database(wrapper)
         # As for atomic(durable=True), the transaction of a TestCase does not count.
         self._is_in_test = bool(wrapper.atomic_blocks) and wrapper.atomic_blocks[-1]._from_testcase
         if (scope := current.get()) is not None and scope.step is not None:  # it has got no connection of its own
@@ -151,7 +151,7 @@ class DjangoLocal(Local):
         """The rest of the view runs in the transaction, but an error there does not end it."""
         self._atomic._from_testcase = True  # or Django would refuse atomic(durable=True)
         setattr(self._atomic, HELD, True)
-        self._usage.has_statements = False
+        self._usage.has_statements, self.handle.rollback_exc = False, None
         self._usage.held_depth = len(self.handle.savepoint_ids)
 
     def can_end_hold(self) -> bool:
@@ -212,6 +212,9 @@ class DjangoLocal(Local):
             with contextlib.suppress(Exception):  # Django has then closed the connection, and failed to open another
                 async with DiscardOnInterruption(self.database):
                     self._exit_atomic(commits=self._has_committed_branch)  # a cache of queries may be listening
+        if self._usage.is_closing:
+            with contextlib.suppress(Exception):
+                self.handle.close()
 
     async def conclude(self, is_committed: bool) -> None:
         for _, hook, is_robust in self._hooks if is_committed else ():
@@ -256,6 +259,8 @@ def find_wrapper(handle: Any) -> Any:
 def suspend_transactions(alias: str) -> Iterator[None]:
     """Give `alias` a new connection if it has a transaction, and every alias that is part of a block."""
     own = find_wrapper(alias)
+    for wrapper in connections.all(initialized_only=True):  # a new connection would wait for their locks
+        run(commit_held_blocks(wrapper))
     is_busy = own.connection is not None and (own.in_atomic_block or not own.autocommit)
     with contextlib.ExitStack() as stack:
         for wrapper in connections.all(initialized_only=True):

@@ -8,7 +8,6 @@ import datetime
 import decimal
 import functools
 import itertools
-import sys
 import types
 import weakref
 from collections.abc import Callable, Iterator
@@ -92,6 +91,8 @@ class Usage:
     has_statements = False
     has_rollback = False  # which Django has refused
     held_depth: int | None = None  # of the savepoints, while the block has ended and waits for the response
+    source: object = None  # of such a block
+    is_closing = False  # the view has closed its connection
     is_shared = False  # it is the branch of a joined request
     settings: LocalSettings | None = None
     constraint_checks = 0
@@ -119,8 +120,9 @@ class Usage:
 
     def recover(self, wrapper: Any) -> None:
         """Django marks the transaction for a rollback after the error has left the cursor."""
-        if self._has_undone_error:
-            wrapper.needs_rollback = self._has_undone_error = False
+        is_of_model = wrapper.rollback_exc is not None and self.is_autocommit_expected(wrapper)  # as a ValueError
+        if self._has_undone_error or (is_of_model and not wrapper.closed_in_transaction):
+            wrapper.needs_rollback, wrapper.rollback_exc, self._has_undone_error = False, None, False
 
     def run_alone(self, wrapper: Any, send: Callable[[], Any]) -> Any:
         is_postgresql = wrapper.vendor == "postgresql"  # the others undo only the statement
@@ -381,9 +383,11 @@ def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *detai
     local_settings = (
         usage.settings if usage is not None and wrapper.atomic_blocks[-2:] == [usage.atomic, atomic] else None
     )
+    is_held = usage is not None and usage.held_depth == len(wrapper.savepoint_ids) - 1
+    has_constraints = local_settings is not None or (is_held and wrapper.vendor == "postgresql")
     try:
         try:
-            if local_settings is not None and atomic.savepoint and not rolls_back:
+            if has_constraints and atomic.savepoint and not rolls_back:
                 check_constraints(wrapper)
         except DatabaseError as error:
             original(atomic, type(error), error, error.__traceback__)
@@ -431,6 +435,11 @@ def roll_back(original: Callable[[Any], None], wrapper: Any) -> None:
     original(wrapper)
 
 
+def set_rollback(original: Callable[..., None], wrapper: Any, *args: Any, **options: Any) -> None:
+    wrapper.rollback_exc = None  # or `Usage.recover()` would take an earlier error for the cause
+    original(wrapper, *args, **options)
+
+
 def connect(original: Callable[[Any], None], wrapper: Any) -> None:
     """Django would forget its atomic(), and later statements would commit by themselves."""
     if wrapper in blocks and wrapper.in_atomic_block:
@@ -445,10 +454,18 @@ def close(original: Callable[[Any], object], wrapper: Any) -> object:
     return original(wrapper)
 
 
-def commit_and_close(original: Callable[[Any], None], wrapper: Any) -> None:
-    """A view may close its connection after its guarded block.  After an exception, that block must not commit."""
-    if wrapper in blocks and sys.exception() is None:
-        run(commit_held_blocks(wrapper))
+def defer_close(original: Callable[[Any], None], wrapper: Any) -> None:
+    """A view may close its connection after its guarded block, and the response must still decide."""
+    if (usage := blocks.get(wrapper)) and usage.is_autocommit_expected(wrapper):
+        usage.is_closing = True
+    else:
+        original(wrapper)
+
+
+def ensure_connection(original: Callable[[Any], None], wrapper: Any) -> None:
+    """After that, the view expects a new connection, perhaps to another database."""
+    if (usage := blocks.get(wrapper)) and usage.is_closing and (handler := current_handler.get()):
+        run(handler.commit_early(usage.source))
     original(wrapper)
 
 
@@ -496,8 +513,10 @@ replace_method(transaction.Atomic, "__exit__", exit_atomic)
 replace_method(BaseDatabaseWrapper, "on_commit", add_hook)
 replace_method(BaseDatabaseWrapper, "commit", commit)
 replace_method(BaseDatabaseWrapper, "rollback", roll_back)
+replace_method(BaseDatabaseWrapper, "set_rollback", set_rollback)
 replace_method(BaseDatabaseWrapper, "connect", connect)
-replace_method(BaseDatabaseWrapper, "close", commit_and_close)
+replace_method(BaseDatabaseWrapper, "close", defer_close)
+replace_method(BaseDatabaseWrapper, "ensure_connection", ensure_connection)
 replace_method(BaseDatabaseWrapper, "_close", close)
 replace_method(HttpResponseBase, "close", close_response)
 replace_method(ASGIHandler, "send_response", send_response)

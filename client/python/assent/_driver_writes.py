@@ -66,7 +66,7 @@ def is_direct_call() -> bool:
 
 def is_write(owner: Any, method: str, sql: object, result: object) -> bool:
     if method.startswith("copy"):  # these two also read
-        return method not in ("copy", "copy_expert") or "stdin" in str(sql).lower()
+        return method not in ("copy", "copy_expert") or "stdin" in str(sql).lower() or has_writing_clause(sql)
     is_postgresql = hasattr(owner, "statusmessage") or not hasattr(owner, "rowcount")  # which counts no rows of a CALL
     if has_writing_clause(sql) or (is_postgresql and method != "callproc" and ROUTINE.match(read_start(str(sql), 5))):
         return True

@@ -97,6 +97,8 @@ def parse_delivery(found: object, consumer: str) -> Call:
         warn_once(FORMATTED_NAME.format(f"{consumer}", str.__str__(consumer)))
     if text in ("None", "null", "undefined"):
         warn_once(f"a message has the id {text!r}, so all later ones with that id are skipped: give each its own")
+    elif text.startswith("b'"):
+        warn_once("a message's id is the str() of bytes, so a delivery with the true id is handled again: decode it")
     for name, value, limit in ("the header `id`", text, ID_BYTES_MAX), ("consumer", consumer, ID_BYTES_MAX - 9):
         if not 0 < len(value.encode()) <= limit or re.search(r"[\x00-\x1f\x7f]", value):
             raise ValueError(f"{name} needs 1 to {limit} bytes without control characters")
@@ -198,6 +200,8 @@ class AsyncGuard(BaseGuard):
                     returning = block if verdict == "RUN" else None
             if verdict == "RUN":
                 request._response.first_blocks[self._table, source] = handler
+                if source in uncommitted:  # the handler has seen it succeed, and may catch the error of its commit
+                    uncommitted[source] = True
         except Error as error:
             if handler is None or returning is None or not returning.defer_failure(error, handler):
                 raise

@@ -52,7 +52,7 @@ ENDED_EARLY = (
     "work stays unnoticed: leave both to the block"
 )
 ENDED_LATER = (
-    "the transaction of a guarded block waits for the response, and a later rollback, close or SQL error on its "
+    "the transaction of a guarded block waits for the response, and a later rollback or SQL error on its "
     "connection has ended it: do later work on another connection"
 )
 NO_CHANGE = (
@@ -84,10 +84,6 @@ PARTLY_UNDONE = (
 SENT_REQUEST = (
     "a guarded block has sent a request to {} and then failed.  Nothing undoes that request, and a repetition sends it "
     "again: use the outbox or a branch of its own, or send an idempotent request in assent.outside()"
-)
-PARTIAL = (
-    "a handler returns 425 or ONGOING from within its guarded block, which commits, so a repetition skips the rest: "
-    "raise assent.Refused(status=425) to roll back, or respond after the block if its work is complete"
 )
 FAILED_HOOK = (
     "a hook of branch %r of %r has failed after the commit, and a repeated call skips that hook and the later ones: "
@@ -175,7 +171,7 @@ class GuardedBlock:
     stored_token = 0
     is_committed = False
     _may_be_partial = False  # a `return` has left it after a write
-    _is_refused = False
+    _is_refused = _is_held = False
     is_delivered = False  # its call comes from outside, and is repeated after an exception
 
     def __init__(
@@ -437,21 +433,27 @@ class GuardedBlock:
         try:
             with shield():
                 async with run_alone(local.handle) as database:
-                    state = await self._rows.find_unfinished(database)
+                    state = await self._rows.find_committed(database)
+                    if state == TRIED and self._is_held and local.database.may_have_committed:  # after the block
+                        await Rows(database, self._table, self._call).mark_unfinished()
+                        state = -TRIED
         except Exception as error:
             if is_missing_table(error):  # the rollback has reset a tenant's schema
                 return
             raise
-        if state is not None:
+        if state < 0:
             raise self._rows.describe_unfinished(state)
 
     async def _await_response(self, handler: Handler) -> None:
-        if handler.result in ("FAILURE", "ERROR"):  # the block was that of a dependency
+        counts_writes = self._local.has_framework and self._local.source is not None
+        if handler.result in ("FAILURE", "ERROR") or (handler.result == "ONGOING" and counts_writes):
+            self._may_be_partial = True  # the block was that of a dependency
             await self._end(self._stack, handler, handler.result)
             return
         can_hold = self._local.source is not None and handler.can_hold()
         if can_hold and (handler.is_declared or self._is_strict or is_left_by_return()):
             self._may_be_partial = self._has_written and is_left_by_return()
+            self._is_held = True
             await self._local.hold()
             self._hold.enter_context(announce_hold(self._local.source, handler))
             end = functools.partial(self._end, self._stack.pop_all(), handler)
@@ -462,6 +464,8 @@ class GuardedBlock:
             handler_returns = is_left_by_return()
             handler.doubt_success(self._report_idleness)
             await self._stack.aclose()
+            if handler_returns or handler.result is not None:
+                handler.doubt_ongoing()
             handler.expect_success(functools.partial(self._report_contradiction, handler, False, handler_returns))
 
     async def _end(
@@ -473,23 +477,32 @@ class GuardedBlock:
             async with stack:
                 self._is_refused = result == "FAILURE"
                 if result in ("FAILURE", "ERROR") or (result == "ONGOING" and not self._has_written):
+                    database = self._local.database
+                    database.may_have_committed |= database.is_idle() or database.has_continued()
                     raise UnsuccessfulResponse
                 if result == "ONGOING" and self._may_be_partial:
-                    warn_once(PARTIAL)
-                if not (has_continued := await self._local.resume()):
+                    handler.doubt_ongoing()
+                if not await self._local.resume():
                     handler.doubt_success(self._report_idleness)
-                if has_continued or not self._local.has_framework:  # the handler may still have a driver's connection
+                if self._local.may_have_ended():
                     await self._check_held_rows()
         if result is None:
             handler.expect_success(functools.partial(self._report_contradiction, handler, True, False))
 
     async def _check_held_rows(self) -> None:
+        database, cause = self._local.database, None
         try:
-            is_unchanged = await self._rows.is_unchanged()
+            if await self._rows.is_unchanged():
+                return
         except Exception as error:
-            raise Error("CONFLICT", HIDDEN_TABLE if is_missing_table(error) else ENDED_LATER) from error
-        if not is_unchanged:
-            raise Error("CONFLICT", ENDED_LATER)
+            if database.is_closed():
+                raise
+            cause = error
+            with contextlib.suppress(Exception):  # a later transaction may have failed, after the handler's commit
+                await database.execute("rollback")
+                if await self._rows.is_unchanged():
+                    return
+        raise Error("CONFLICT", HIDDEN_TABLE if cause and is_missing_table(cause) else ENDED_LATER) from cause
 
     def defer_failure(self, error: Error, handler: Handler) -> bool:
         """A block that has caught an SQL error may be returning a refusal, which its rollback makes true."""

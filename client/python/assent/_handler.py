@@ -8,6 +8,7 @@ In the last case an unsuccessful response contradicts the commit, and the branch
 """
 
 import asyncio
+import concurrent.futures
 import contextlib
 import contextvars
 import dis
@@ -34,6 +35,10 @@ FINAL_OPS = "compensate", "cancel", "confirm"
 UNGUARDED = (
     "a handler reports success for the operation {!r} without having entered the guard, so that work counts as done: "
     "cache no response, respond with an error if it cannot be done yet, and leave it to the guard whether there is any"
+)
+PARTIAL = (
+    "a handler returns 425 or ONGOING from within its guarded block, which commits, so a repetition skips the rest: "
+    "raise assent.Refused(status=425) to roll back, or respond after the block if its work is complete"
 )
 
 
@@ -147,7 +152,9 @@ class Handler:
         self._is_async = False
         self._scope: Block | None = None  # of a dependency
         self._held: list[HeldBlock] = []
+        self._early_commits: list[concurrent.futures.Future[None]] = []
         self._reports: list[Callable[[], None]] = []
+        self._is_ongoing_partial = False
         self._doubts: list[Callable[[], None]] = []
         self.view: View | None = None
         self.final: FinalResponse | None = None
@@ -172,6 +179,12 @@ class Handler:
         """Work has been committed.  Call `report` if the response denies that."""
         self._reports.append(report)
 
+    def doubt_ongoing(self) -> None:
+        """A block that the handler has left by its response has committed."""
+        self._is_ongoing_partial = True
+        if self.result == "ONGOING":
+            warn_once(PARTIAL)
+
     def doubt_success(self, report: Callable[[], None]) -> None:
         """Call `report` if the response says that the work is done."""
         if self.result is None:
@@ -182,7 +195,19 @@ class Handler:
     async def commit_early(self, source: object) -> None:
         for block in [block for block in self._held if block.source == source]:
             self._held.remove(block)
-            await block.end(None)
+            self._early_commits.append(ended := concurrent.futures.Future[None]())
+            try:
+                await block.end(None)
+            finally:
+                ended.set_result(None)
+
+    async def _await_early_commits(self) -> None:
+        """Another task or thread may be running one, and the response depends on its outcome."""
+        if running := [ended for ended in self._early_commits if not ended.done()]:
+            if is_blocking.get():
+                concurrent.futures.wait(running)
+            else:
+                await asyncio.wait(map(asyncio.wrap_future, running))
 
     def commit_for_thread(self) -> None:
         for block in list(self._held) if self._caller == identify_caller() else ():
@@ -219,6 +244,8 @@ class Handler:
             warn_once(UNGUARDED.format(self.op))
         for report in self._reports if result in ("FAILURE", "ERROR") else ():
             report()
+        if self._is_ongoing_partial:
+            self.doubt_ongoing()
         while self._doubts:
             self.doubt_success(self._doubts.pop())
         while self._held:
@@ -246,6 +273,8 @@ class Handler:
                 if inspect.isawaitable(response):
                     return self._await_response(response)
                 result = self._classify(response)
+                if self._early_commits:
+                    run(self._await_early_commits())
             except BaseException as error:
                 run(self._conclude(classify_exception(error)))
                 raise
@@ -258,6 +287,7 @@ class Handler:
             try:
                 response = await pending
                 result = self._classify(response)
+                await self._await_early_commits()
             except BaseException as error:
                 await self._conclude(classify_exception(error))
                 raise

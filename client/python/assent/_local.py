@@ -357,6 +357,10 @@ class Local:
         """Call it before the commit that follows `hold()`.  Return whether the application has run statements since."""
         return False
 
+    def may_have_ended(self) -> bool:
+        """After `hold()`: whether the application, which may have kept the connection, can have ended its work."""
+        return True
+
     async def count_writes(self) -> int:
         """A number that grows when the transaction writes.  It is constant without a framework."""
         return 0

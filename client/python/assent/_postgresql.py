@@ -127,6 +127,10 @@ class Psycopg(PostgreSql):
     def is_idle(self) -> bool:
         return bool(self.connection.info.transaction_status == 0)  # libpq's PQTRANS_IDLE
 
+    def is_undisturbed(self) -> bool:
+        has_ended = self.is_rollback_only or self.may_have_committed or self.has_continued()
+        return not has_ended and self.connection.info.transaction_status == 2  # libpq's PQTRANS_INTRANS
+
     def intercept_statements(self, precede: Precede) -> bool:
         observers[id(self.connection)], self._is_observed = Observer(precede, self._note_result), True
         return self._hook_cursors()

@@ -162,11 +162,11 @@ class Rows:
         found = await self._select(self._call.xid if self._is_shared else self._key)
         return found is not None and found[0] == self._state
 
-    async def find_unfinished(self, database: Database) -> int | None:
-        """In a later transaction: the negative state of `enter()`, if it has been committed."""
-        sql = f"select state from {self._table} where xid = ? and branch = ? and state < 0"
+    async def find_committed(self, database: Database) -> int:
+        """In a later transaction: the state of the row that `enter()` has written, or 0."""
+        sql = f"select state from {self._table} where xid = ? and branch = ?"
         row = await database.execute(sql, self._call.xid if self._is_shared else self._key, self._call.branch)
-        return None if row is None else int(row[0])
+        return 0 if row is None else int(row[0])
 
     def describe_unfinished(self, state: int) -> Error:
         return Error(

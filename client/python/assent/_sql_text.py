@@ -11,7 +11,7 @@ EMPTY_ROWS = re.compile(r"[\s,().-]{32,}")
 ROUTINE_CALL = re.compile(
     r"\s*(?:(?:call|do)\b|select\s+(?:\*\s+from\s+)?(?!count\b|sum\b|max\b|pg_catalog\b)[\w.]+\s*\()", re.IGNORECASE
 )
-WRITING_CLAUSE = re.compile(r"\s*with\b.*?\(\s*(?:insert|update|delete|merge)\b", re.IGNORECASE | re.DOTALL)
+WRITING_CLAUSE = re.compile(r"\s*(?:with|copy)\b.*?\(\s*(?:insert|update|delete|merge)\b", re.IGNORECASE | re.DOTALL)
 CATALOG_QUERY = re.compile(r"^\s*(?:show|describe)\b|\b(?:pg_catalog\.pg_|information_schema\.)", re.IGNORECASE)
 # MySQL runs the text of a comment that begins with "!".
 LEADING = re.compile(r"(?:\s|(?:--|#)[^\n]*|/\*M?!\d*|/\*.*?\*/)*+", re.DOTALL)

@@ -24,6 +24,7 @@ from ._scope import check_abandoned, warn_once
 from ._sqlalchemy_hooks import create_server, identify_database
 from ._sqlalchemy_internals import (
     Connect,
+    DeferredHooks,
     call_after_commit,
     has_after_commit,
     intercept_connect,
@@ -216,7 +217,7 @@ class SessionLocal(ConnectionLocal):
         self._refusal: Error | None = None  # kept, because the application may catch it
         self._is_flushing = False
         self._is_rolled_back = False
-        self._is_held = False
+        self._hooks: DeferredHooks | None = None  # while it is held
         if owns_connection and self.database.is_async != is_blocking.get():
             self.source = identify_database(connection.engine)
 
@@ -285,18 +286,27 @@ class SessionLocal(ConnectionLocal):
         """The session's own transaction ends, so the application may close it."""
         session, expires = self._session, self._session.expire_on_commit
         session.expire_on_commit = expires and not self.has_hooks()  # they run later, and may read the objects
+        self._listeners.close()
+        self._hooks = DeferredHooks()
+        self._listeners.enter_context(self._hooks.defer(session))
         try:
             await self._call(session.commit)
         finally:
             session.expire_on_commit = expires
-        self._listeners.close()
-        self._is_held = True
 
-    def _conclude_held(self, is_committed: bool) -> None:
+    def may_have_ended(self) -> bool:
+        return not self.is_active() or not self.database.is_undisturbed()
+
+    def _conclude_held(self, hooks: DeferredHooks, is_committed: bool) -> None:
         session = self._session
-        if is_committed:
-            with wrap_hook_errors():
-                call_after_commit(session)
+        try:
+            if is_committed:
+                with wrap_hook_errors():
+                    call_after_commit(session)
+            else:
+                session.dispatch.after_rollback(session)
+        finally:
+            hooks.call_ends()
         if not is_committed or (session.expire_on_commit and not session.in_transaction()):
             session.expire_all()
 
@@ -326,8 +336,8 @@ class SessionLocal(ConnectionLocal):
                     await self._call(self._connection.close)
 
     async def conclude(self, is_committed: bool) -> None:
-        if self._is_held:
-            await self._call(lambda: self._conclude_held(is_committed))
+        if (hooks := self._hooks) is not None:
+            await self._call(lambda: self._conclude_held(hooks, is_committed))
         if self._transaction is None or self._session.get_transaction() is not self._transaction:
             return
         try:

@@ -61,6 +61,13 @@ def is_changed(session: Session, instance: Any, names: object) -> bool:
     return any(one.history.has_changes() for one in attributes)
 
 
+def has_changed_relative(session: Session, instance: Any, method: str) -> bool:
+    """Among the objects to which `refresh()` cascades."""
+    if method != "refresh" or not getattr(state := inspect(instance, raiseerr=False), "persistent", False):
+        return False
+    return any(is_changed(session, one[0], None) for one in state.mapper.cascade_iterator("refresh-expire", state))
+
+
 def wrap_reload(original: Callable[..., None]) -> Callable[..., None]:
     """The event `expire` follows the loss of the changes.  `expire()` of one object is the way to discard them."""
 
@@ -71,7 +78,9 @@ def wrap_reload(original: Callable[..., None]) -> Callable[..., None]:
         if isinstance(scope, Block) and scope.is_open and not is_own:
             names = args[1] if len(args) > 1 else options.get(NAMES)
             chosen = args[:1] or ([options["instance"]] if "instance" in options else session.dirty)
-            if any(is_changed(session, one, names) for one in chosen):
+            if any(is_changed(session, one, names) for one in chosen) or (
+                not names and any(has_changed_relative(session, one, original.__name__) for one in chosen)
+            ):
                 scope.warn_before_commit(DROPPED.format(f"{original.__name__}()"))
         original(session, *args, **options)
 

@@ -154,6 +154,7 @@ open_raw_connection = Engine.raw_connection
 
 @functools.wraps(open_raw_connection)
 def raw_connection(engine: Engine) -> Any:
+    commit_held_blocks(engine)  # which may have the pool's last connection
     pooled, caller = open_raw_connection(engine), sys._getframe().f_back  # in a greenlet, there is no caller
     # SQLAlchemy's own Connection gets its driver's connection in the same way.
     if current.get() is not None and caller and not caller.f_globals.get("__name__", "").startswith("sqlalchemy."):

@@ -120,11 +120,11 @@ class LazyConnection(Connection):
 class MutedListeners:
     """Stands in for the listeners of an event.  They can be added and removed, but are not called."""
 
-    def __init__(self, listeners: Any) -> None:
-        self._listeners = listeners
+    def __init__(self, listeners: Any, replacement: Callable[..., object] = id) -> None:
+        self._listeners, self._replacement = listeners, replacement
 
-    def __call__(self, session: Session) -> None:
-        pass
+    def __call__(self, *arguments: object) -> None:
+        self._replacement(*arguments)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._listeners, name)
@@ -153,6 +153,42 @@ def mute_after_commit(session: Session) -> Iterator[None]:
         yield
     finally:
         dispatch.after_commit = listeners
+
+
+class DeferredHooks:
+    """For a session whose commits precede the real one.  In `defer()`, they call no listener of the application
+    for `after_commit`, nor for the `after_transaction_end` that follows, which may discard the work of the first.
+    """
+
+    def __init__(self) -> None:
+        self._is_committing = False
+        self._calls: list[Callable[[], object]] = []
+
+    @contextlib.contextmanager
+    def defer(self, session: Session) -> Iterator[None]:
+        dispatch: Any = session.dispatch
+        commits, ends = get_after_commit(session), dispatch.after_transaction_end.for_modify(dispatch)
+        dispatch.after_commit = MutedListeners(commits, functools.partial(self._note_commit, commits))
+        dispatch.after_transaction_end = MutedListeners(ends, functools.partial(self._note_end, ends))
+        try:
+            yield
+        finally:
+            dispatch.after_commit, dispatch.after_transaction_end = commits, ends
+
+    def _note_commit(self, listeners: Any, session: Session) -> None:
+        self._is_committing = bool(listeners) and not session.in_nested_transaction()
+
+    def _note_end(self, listeners: Any, session: Session, transaction: SessionTransaction) -> None:
+        is_deferred, self._is_committing = self._is_committing and transaction.parent is None, False
+        for listener in list(listeners):
+            if is_deferred and not str(getattr(listener, "__module__", "")).startswith(f"{__package__}."):
+                self._calls.append(functools.partial(listener, session, transaction))
+            else:
+                listener(session, transaction)
+
+    def call_ends(self) -> None:
+        while self._calls:
+            self._calls.pop(0)()
 
 
 def list_factory_listeners() -> list[str]:

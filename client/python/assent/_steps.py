@@ -502,6 +502,8 @@ class Steps:
                     raise Error("CONFLICT", block.failure)
                 check_losses(block)
                 await local.verify_open()
+                if local.database.is_rollback_only:
+                    warn_once(f"the step {declaration.name} commits after rollback() has undone its earlier work")
         record_commit()
         if (handler := get_handler_scope()) is not None and handler.is_repeated:  # this step has no guard row
             warn_once(handler.REPEATED.format(name))

@@ -200,9 +200,7 @@ def load_key(key: str, kind: Any) -> Any:
         return load(next((one.value for one in list[Any](kind) if str(one.value) == key), key), kind)
     if (typing.get_origin(kind) or kind) is tuple or hasattr(kind, "_fields"):
         return load(json.loads(key), kind)
-    if kind is bool:
-        return load({"True": True, "False": False}.get(key, key), kind)
-    return load(kind(key) if kind in (int, float) else key, kind)
+    return load(int(key) if kind is int else key, kind)
 
 
 def load_fields(data: dict[str, Any], kind: Any, arguments: tuple[Any, ...] = ()) -> dict[str, Any]:
@@ -244,6 +242,9 @@ def is_same(given: Any, loaded: Any) -> bool:
         return (
             has_same_state and given.model_fields_set == loaded.model_fields_set and is_same(dict(given), dict(loaded))
         )
+    zone = given.tzinfo if isinstance(given, datetime.datetime) else None
+    if zone is not None and not isinstance(zone, zoneinfo.ZoneInfo) and zone.utcoffset(None) is None:
+        warn_once(f"a step's callback gets a time with only the offset of its {type(zone).__name__}: use ZoneInfo")
     if name_zone(given) == FOLD and given == loaded and not loaded.fold:
         warn_once("a step's callback gets a time of a model without its `fold`, so an hour early: use times in UTC")
         return True

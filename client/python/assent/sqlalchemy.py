@@ -5,13 +5,13 @@ import weakref
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from sqlalchemy import Engine, event
+from sqlalchemy import Engine, event, util
 from sqlalchemy.orm import Session, make_transient
 
 from . import AsyncTransaction, Transaction
 from ._errors import OutcomeUnknown, wrap_hook_errors
 from ._scope import log
-from ._sqlalchemy_internals import call_after_commit, check_factories, has_after_commit, mute_after_commit
+from ._sqlalchemy_internals import DeferredHooks, call_after_commit, check_factories, has_after_commit
 from ._transaction import BaseTransaction
 
 if TYPE_CHECKING:  # the import needs greenlet
@@ -74,22 +74,26 @@ def begin(
     `commit()` and `rollback()` act on savepoints, and its `after_commit` listeners run once the transaction has
     committed.
     """
-    with contextlib.ExitStack() as stack:
-        watch_inserts = stack.enter_context(_undo_inserts())
-        connections = {bind: stack.enter_context(bind[1].connect()) for bind in _list_engines(binds)}
-        tx = stack.enter_context(transaction)
-        for (resource, _), connection in connections.items():
-            tx.join(resource, connection)
-        bound: dict[Any, Any] = {key: connections[bind] for key, bind in binds.items()}
-        options = {"bind": None, "expire_on_commit": False} | options
-        open_session: Callable[..., Session] = _choose_factory(factory, Session, binds)
-        with open_session(binds=bound, join_transaction_mode="create_savepoint", **options) as session:
-            session.info["assent"] = tx
-            watch_inserts(session)
-            with mute_after_commit(session):
-                yield session
-                session.commit()
-    _run_hooks(session, tx)
+    hooks = DeferredHooks()
+    try:
+        with contextlib.ExitStack() as stack:
+            watch_inserts = stack.enter_context(_undo_inserts())
+            connections = {bind: stack.enter_context(bind[1].connect()) for bind in _list_engines(binds)}
+            tx = stack.enter_context(transaction)
+            for (resource, _), connection in connections.items():
+                tx.join(resource, connection)
+            bound: dict[Any, Any] = {key: connections[bind] for key, bind in binds.items()}
+            options = {"bind": None, "expire_on_commit": False} | options
+            open_session: Callable[..., Session] = _choose_factory(factory, Session, binds)
+            with open_session(binds=bound, join_transaction_mode="create_savepoint", **options) as session:
+                session.info["assent"] = tx
+                watch_inserts(session)
+                with hooks.defer(session):
+                    yield session
+                    session.commit()
+        _run_hooks(session, tx)
+    finally:
+        hooks.call_ends()
 
 
 @contextlib.asynccontextmanager
@@ -102,19 +106,23 @@ async def begin_async(
     """`begin()` for asyncio."""
     from sqlalchemy.ext.asyncio import AsyncSession
 
-    async with contextlib.AsyncExitStack() as stack:
-        watch_inserts = stack.enter_context(_undo_inserts())
-        connections = {bind: await stack.enter_async_context(bind[1].connect()) for bind in _list_engines(binds)}
-        tx = await stack.enter_async_context(transaction)
-        for (resource, _), connection in connections.items():
-            await tx.join(resource, connection)
-        bound: dict[Any, Any] = {key: connections[bind] for key, bind in binds.items()}
-        options = {"bind": None, "expire_on_commit": False} | options
-        open_session: Callable[..., AsyncSession] = _choose_factory(factory, AsyncSession, binds)
-        async with open_session(binds=bound, join_transaction_mode="create_savepoint", **options) as session:
-            session.info["assent"] = tx
-            watch_inserts(session.sync_session)
-            with mute_after_commit(session.sync_session):
-                yield session
-                await session.commit()
-    await session.run_sync(_run_hooks, tx)
+    hooks = DeferredHooks()
+    try:
+        async with contextlib.AsyncExitStack() as stack:
+            watch_inserts = stack.enter_context(_undo_inserts())
+            connections = {bind: await stack.enter_async_context(bind[1].connect()) for bind in _list_engines(binds)}
+            tx = await stack.enter_async_context(transaction)
+            for (resource, _), connection in connections.items():
+                await tx.join(resource, connection)
+            bound: dict[Any, Any] = {key: connections[bind] for key, bind in binds.items()}
+            options = {"bind": None, "expire_on_commit": False} | options
+            open_session: Callable[..., AsyncSession] = _choose_factory(factory, AsyncSession, binds)
+            async with open_session(binds=bound, join_transaction_mode="create_savepoint", **options) as session:
+                session.info["assent"] = tx
+                watch_inserts(session.sync_session)
+                with hooks.defer(session.sync_session):
+                    yield session
+                    await session.commit()
+        await session.run_sync(_run_hooks, tx)
+    finally:
+        await util.greenlet_spawn(hooks.call_ends)
