@@ -3,6 +3,7 @@ package assent.spring;
 import static assent.test.World.CLIENT;
 import static assent.test.World.MARIADB;
 import static assent.test.World.POSTGRESQL;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -62,6 +63,7 @@ import org.springframework.core.NestedExceptionUtils;
 import org.springframework.core.SpringVersion;
 import org.springframework.core.env.MapPropertySource;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
@@ -102,7 +104,7 @@ class OutboxTest {
         @Override
         HikariDataSource dataSource() {
             HikariDataSource pool = new HikariDataSource();
-            pool.setDataSource(World.plain(MARIADB));
+            pool.setDataSource(World.plain(MARIADB + "?allowMultiQueries=true"));
             return pool;
         }
     }
@@ -391,6 +393,43 @@ class OutboxTest {
                     new JdbcTemplate(pool).execute(sql);
                     throw new ArithmeticException();
                 })));
+    }
+
+    @Test
+    void aMessageThatAScriptHasCommittedCausesAWarning() {
+        assertWarning("a procedure or DDL has committed", OwnMariadbPool.class, "bank-b",
+                (pool, outbox) -> assertThrows(ArithmeticException.class, () -> commit(new JdbcTransactionManager(pool), () -> {
+                    outbox.send(url, null, 1);
+                    new JdbcTemplate(pool).execute("select 1; analyze table account");
+                    throw new ArithmeticException();
+                })));
+    }
+
+    @Test
+    void anErrorThatAListenerCatchesCausesAWarning() {
+        assertWarning("has caught an SQL error", OwnPool.class, "bank-a",
+                (pool, outbox) -> commit(new JdbcTransactionManager(pool), () -> CommitTest.runBeforeCommit(() -> {
+                    outbox.send(url, null, 1);
+                    new FutureTask<>(() -> new JdbcTemplate(pool).update("delete from missing")).run();
+                })));
+    }
+
+    @Test
+    void aMessageThatNoManagerCommitsCausesAWarning() {
+        assertWarning("no transaction manager commits", OwnPool.class, "bank-a",
+                (pool, outbox) -> commit(new JdbcTransactionManager(World.plain(MARIADB)), () -> {
+                    assertDoesNotThrow(() -> DataSourceUtils.getConnection(pool).setAutoCommit(false));
+                    outbox.send(url, null, 1);
+                }));
+    }
+
+    @Test
+    void aKeyDoesNotSubjectTheCommitToSpringsTimeout() throws Exception {
+        collectWarnings(OwnMariadbPool.class, "bank-b", (pool, outbox) -> commit(new JdbcTransactionManager(pool), () -> {
+            outbox.send(url, key, 1);
+            ((ConnectionHolder) TransactionSynchronizationManager.getResource(pool)).setTimeoutInMillis(-1000);
+        }));
+        assertDelivered(1);
     }
 
     /** The cluster sees of a dead sender only that its connection ends and its further calls are missing. */

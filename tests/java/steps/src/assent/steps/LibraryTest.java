@@ -114,6 +114,7 @@ import org.springframework.web.context.request.ServletRequestAttributes;
 
 /** What Jdbi, MyBatis, Hibernate and Spring do by themselves within a transaction, with {@code assent.strict=all}. */
 class LibraryTest {
+    private static final ThreadLocal<long[]> FEE = ThreadLocal.withInitial(() -> new long[1]);
     private static final List<String> UNSPLIT = new CopyOnWriteArrayList<>();
     private static Service s;
     private static EntityManagerFactory unit;
@@ -258,6 +259,16 @@ class LibraryTest {
         }
 
         public void unpick(int script, Map<String, Long> lots) {
+        }
+
+        @SagaStep(compensate = "unrent")
+        public long[] rent(int account, int script, Map<Tool, Integer> tools) {
+            Shop.runScript(script);
+            return FEE.get();
+        }
+
+        public void unrent(int account, int script, Map<Tool, Integer> tools, long[] fee) {
+            Shop.listEvents(account).add(fee[0]);
         }
 
         @SagaStep(compensate = "unswipe")
@@ -893,6 +904,49 @@ class LibraryTest {
             assertEquals(capacity == 6 ? 1 : 0, StepsTest.collectWarnings("assent.spring", "This may be",
                     () -> s.run(true, () -> steps.pack(store(write), new LinkedBlockingQueue<>(capacity)))).size());
         }
+    }
+
+    /** As the key of a map, JSON keeps only its name. */
+    public static final class Tool {
+        private final String name;
+        private long rate;
+
+        public Tool(String name) {
+            this.name = name;
+        }
+
+        @Override
+        public String toString() {
+            return name;
+        }
+
+        @Override
+        public boolean equals(Object other) {
+            return other instanceof Tool tool && tool.name.equals(name);
+        }
+
+        @Override
+        public int hashCode() {
+            return name.hashCode();
+        }
+    }
+
+    @Test
+    void theLostFieldOfAKeyIsReported() {
+        Tool saw = new Tool("saw");
+        for (; saw.rate < 2; saw.rate++) {
+            assertEquals(saw.rate, StepsTest.collectWarnings("assent.spring", "This may be",
+                    () -> s.run(true, () -> steps.rent(account, store(write), Map.of(saw, 1)))).size());
+        }
+    }
+
+    @Test
+    void aCompensationGetsTheResultAsAListenerHasLeftIt() throws Exception {
+        Service.awaitEnd(s.run(false, () -> steps.rent(account, store(() -> s.context.publishEvent(new Shop.BeforeCommit(() -> {
+            write.run();
+            FEE.get()[0] = 5;
+        }))), Map.of())));
+        assertEquals(List.of(5L), Shop.listEvents(account));
     }
 
     @Test

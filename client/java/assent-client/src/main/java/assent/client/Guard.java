@@ -265,12 +265,15 @@ public final class Guard {
                 // PostgreSQL turns it into a rollback, and MariaDB has begun another after a deadlock.
                 if (!fenced && connection.isClosed()) {
                     throw new SQLException("the effect has closed the guard's connection, which rolls its work back");
-                } else if (!fenced) {
-                    rows.markFinished();
                 }
             }
             if (!fenced && verdict.isSuccess()) {
-                beforeCommit.run();
+                LocalTransaction.runLast(connection, () -> {
+                    if (verdict == Verdict.RUN) {
+                        rows.markFinished();
+                    }
+                    beforeCommit.run();
+                });
             }
             return verdict;
         });

@@ -20,6 +20,11 @@ final class LocalTransaction {
         T run(Connection connection, boolean fenced) throws SQLException;
     }
 
+    @FunctionalInterface
+    interface LastStep {
+        void run() throws SQLException;
+    }
+
     /** It is added to the exception of a callback, as a suppressed one. */
     static final class AlreadyCommitted extends Exception {
         AlreadyCommitted() {
@@ -41,6 +46,13 @@ final class LocalTransaction {
             return result;
         } finally {
             call.end(committed);
+        }
+    }
+
+    /** Call it at the end of the work. The step follows the callbacks that Spring runs before the commit. */
+    static void runLast(Connection connection, LastStep step) throws SQLException {
+        if (!HAS_SPRING || !SpringTransaction.deferStep(connection, step)) {
+            step.run();
         }
     }
 

@@ -14,6 +14,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
@@ -33,6 +34,8 @@ final class SpringTransaction {
     private static final AtomicBoolean WARNED_OF_SUBMISSION = new AtomicBoolean();
     private static final AtomicBoolean WARNED_OF_DIALECT = new AtomicBoolean();
     private static final AtomicBoolean WARNED_OF_DISCARD = new AtomicBoolean();
+    private static final String ROLLBACK_ONLY = "the guard's transaction is marked as rollback-only, as after a caught "
+            + "exception of a @Transactional method";
     /** The guard's result is a statement about what has been committed, so it cannot wait for an enclosing transaction. */
     private static final TransactionDefinition DEFINITION =
             new DefaultTransactionDefinition(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
@@ -66,7 +69,7 @@ final class SpringTransaction {
         boolean enclosed = TransactionSynchronizationManager.isActualTransactionActive();
         if (enclosed && given != source && manager instanceof DataSourceTransactionManager
                 && TransactionSynchronizationManager.hasResource(source)) {
-            return LocalTransaction.runOnConnection(given, work); // the proxy lends the connection that JdbcTemplate uses
+            return runInEnclosing(given, (ConnectionHolder) TransactionSynchronizationManager.getResource(source), work);
         }
         if (enclosed && !WARNED.getAndSet(true)) {
             LOG.log(Level.WARNING, "The guard was called within a transaction, which it suspends. Entities and connections of "
@@ -102,8 +105,49 @@ final class SpringTransaction {
             TransactionSynchronizationManager.getResourceMap().values().forEach(SpringTransaction::discardChanges);
         }
         handler.prepareCommit(status::flush);
-        commit(manager, status);
+        commit(manager, status, source);
         return result;
+    }
+
+    /** The proxy lends the connection that JdbcTemplate uses, so the commit passes neither the manager nor its callbacks. */
+    private static <T> T runInEnclosing(DataSource proxy, ConnectionHolder holder, LocalTransaction.Work<T> work)
+            throws SQLException {
+        long earlierCallbacks = countCallbacks();
+        return LocalTransaction.runOnConnection(proxy, (connection, fenced) -> {
+            T result = work.run(connection, fenced);
+            if (holder.isRollbackOnly()) {
+                throw new SQLException(ROLLBACK_ONLY);
+            } else if (countCallbacks() > earlierCallbacks) {
+                CallSites.warnOnce("an effect commits an enclosing transaction before its own callbacks or listeners, so a "
+                        + "repetition skips their work. Call the guard outside @Transactional");
+            }
+            return result;
+        });
+    }
+
+    /** Those that may run code of the application. */
+    private static long countCallbacks() {
+        return !TransactionSynchronizationManager.isSynchronizationActive() ? 0 : TransactionSynchronizationManager
+                .getSynchronizations().stream().map(each -> each.getClass().getPackageName())
+                .filter(name -> !name.equals("assent.spring") && !name.equals("assent.client.internal")).count();
+    }
+
+    /** Returns false if no callback would precede the step, or no manager commits the connection. */
+    static boolean deferStep(Connection connection, LocalTransaction.LastStep step) {
+        if (countCallbacks() == 0 || !GuardScope.isOf(connection)) {
+            return false;
+        }
+        TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+            @Override
+            public void beforeCommit(boolean readOnly) {
+                try {
+                    step.run();
+                } catch (SQLException e) {
+                    throw new IllegalStateException(e); // which convert() unwraps
+                }
+            }
+        });
+        return true;
     }
 
     /**
@@ -153,13 +197,27 @@ final class SpringTransaction {
         }
     }
 
-    private static void commit(PlatformTransactionManager manager, TransactionStatus status) throws SQLException {
+    private static void commit(PlatformTransactionManager manager, TransactionStatus status, DataSource source)
+            throws SQLException {
         AtomicBoolean committed = new AtomicBoolean();
         if (TransactionSynchronizationManager.isSynchronizationActive()) {
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                /** Spring asks only before the callbacks. Its JDBC manager would commit, and then report a rollback. */
+                @Override
+                public void beforeCommit(boolean readOnly) {
+                    if (manager instanceof DataSourceTransactionManager && status.isRollbackOnly()) {
+                        throw new IllegalStateException(ROLLBACK_ONLY);
+                    }
+                }
+
+                /** After a callback's {@code TransactionException}, that manager only restores auto-commit, which commits. */
                 @Override
                 public void afterCompletion(int outcome) {
                     committed.set(outcome == STATUS_COMMITTED);
+                    if (!committed.get() && manager instanceof DataSourceTransactionManager
+                            && TransactionSynchronizationManager.getResource(source) instanceof ConnectionHolder holder) {
+                        LocalTransaction.rollBack(holder.getConnection(), new SQLException("the commit has failed"));
+                    }
                 }
             });
         }
@@ -193,7 +251,7 @@ final class SpringTransaction {
         try {
             if (!jta) {
                 OwnSql.GUARD.run(connection::getMetaData); // a lazy proxy's later connection would seem to be a second one
-                GuardScope.open();
+                GuardScope.open(connection);
             }
             return work.run(connection, jta);
         } catch (Throwable e) {

@@ -241,9 +241,10 @@ final class GlobalTransaction implements Transaction {
                 isCompleting = true;
                 try {
                     synchronization.beforeCompletion();
-                } catch (RuntimeException e) {
-                    failedFlush = failedFlush == null ? e : failedFlush;
-                    throw e;
+                } catch (RuntimeException | Error e) { // Geronimo would let an Error pass, and leave the transaction open
+                    RuntimeException failure = e instanceof RuntimeException own ? own : new IllegalStateException(e);
+                    failedFlush = failedFlush == null ? failure : failedFlush;
+                    throw failure;
                 }
             }
 

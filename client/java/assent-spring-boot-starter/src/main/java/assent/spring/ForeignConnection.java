@@ -70,6 +70,9 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         if (call.equals("prepareStatement")) {
             args[0] = LatestReads.addLock(target, (String) args[0]);
         }
+        if (call.equals("commit") && !outside && TransactionSynchronizationManager.isSynchronizationActive()) {
+            LocalScope.find().checkCommit(target);
+        }
         Object result = Jdbc.forward(target, method, args);
         if ((call.equals("setSavepoint") || call.equals("rollback")) && !outside
                 && TransactionSynchronizationManager.isSynchronizationActive()) {

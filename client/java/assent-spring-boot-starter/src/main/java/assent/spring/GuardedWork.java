@@ -272,6 +272,7 @@ final class GuardedWork {
         if (entry.runs() && hasEnd && (thread.open == null || !thread.open.isCurrent())) {
             thread.open = new Work(entry, isWatched && entry.call().op().matches("action|try"));
             TransactionSynchronizationManager.registerSynchronization(thread.open);
+            LocalScope.find().watchCommit(doubts, "the guarded work of " + thread.open.method, entry.isEffect());
         } else if (entry.runs() && hasEnd) {
             thread.open.call = entry.call();
             thread.open.batch.noteNextMessage(GuardedWork::hasChangedEntities);

@@ -1,5 +1,6 @@
 package assent.spring;
 
+import assent.client.AssentException;
 import assent.client.internal.OwnSql;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.BulkInserts;
@@ -48,6 +49,9 @@ final class LocalScope implements TransactionSynchronization {
     private boolean hasSavepoint;
     private boolean hasLostWrites;
     private boolean hasFailedInBulk;
+    private boolean hasUncheckedError;
+    /** Repeats {@link #checkErrors} at the commit of the connection. Null if the transaction has no guard row or message. */
+    private Runnable lastCheck;
     private EscapeLog log;
     private String escape;
 
@@ -76,7 +80,7 @@ final class LocalScope implements TransactionSynchronization {
         boolean isHarmless = harmless.lookingAt();
         if (isHarmless && harmless.group(1) != null) {
             noteSavepoint(harmless.group(2) != null);
-        } else if (!hasSavepoint && sql != null && (!isHarmless || mayFailLater) && writer == connection) {
+        } else if (!hasSavepoint && sql != null && (!isHarmless || mayFailLater || isScript(sql)) && writer == connection) {
             hasSavepoint = true;
             hasMarker = connection.getMetaData().getDatabaseProductName().matches("MariaDB|MySQL")
                     && runSql(connection, "savepoint assent_call") == null;
@@ -92,9 +96,14 @@ final class LocalScope implements TransactionSynchronization {
         } catch (SQLException e) {
             increments.noteResult(OwnSql.find() == null ? sql : null, null);
             hasLostWrites |= writer != null && (MYSQL_ABORTED.contains(e.getErrorCode()) || RECONNECTED.equals(e.getSQLState()));
+            hasUncheckedError |= connection == writer;
             hasFailedInBulk |= writer != null && BulkInserts.mayHaveUndoneWrites(connection, e);
             throw e;
         }
+    }
+
+    private static boolean isScript(String sql) {
+        return sql.indexOf(';') >= 0 && sql.indexOf(';') < sql.stripTrailing().length() - 1;
     }
 
     void noteRollback(Connection connection) {
@@ -113,9 +122,36 @@ final class LocalScope implements TransactionSynchronization {
         increments.report(doubts, DoubtfulWork.EMPTY_EFFECTS);
     }
 
+    /** Spring's callbacks and JPA's flush may follow {@link #checkErrors}. The guard has vouched for an effect by then. */
+    void watchCommit(DoubtPolicy doubts, String work, boolean isEffect) {
+        if (lastCheck == null || isEffect) {
+            lastCheck = () -> {
+                if (isEffect && (hasLostWrites || isAborted(writer))) {
+                    throw new AssentException("CONFLICT", work + " has been rolled back by an SQL error that a listener or "
+                            + "callback has caught during the commit. Let that exception pass", null);
+                } else if (!isEffect) {
+                    checkErrors(doubts, work);
+                }
+            };
+        }
+    }
+
+    /** Call it right before the connection commits. It rolls back if it throws. */
+    void checkCommit(Connection connection) throws SQLException {
+        try {
+            if (lastCheck != null && hasUncheckedError && connection == writer) {
+                lastCheck.run();
+            }
+        } catch (AssentException e) {
+            connection.rollback();
+            throw e;
+        }
+    }
+
     /** Call it before the commit, which succeeds although an error has ended the transaction. */
     void checkErrors(DoubtPolicy doubts, String work) {
-        if (hasLostWrites || TRANSACTION_STATE != null && used.stream().anyMatch(LocalScope::isAborted)) {
+        hasUncheckedError = false;
+        if (hasLostWrites || used.stream().anyMatch(LocalScope::isAborted)) {
             doubts.report(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.IF_LISTED, work + " has caught an SQL error that has "
                     + "rolled back its earlier writes, but its commit reports success. Let that exception pass");
         } else if (hasRolledBack) { // it may have repeated those writes
@@ -140,9 +176,9 @@ final class LocalScope implements TransactionSynchronization {
 
     /** PostgreSQL reports that state with each response, whichever of the driver's objects has got the error. */
     private static boolean isAborted(Connection connection) {
-        Class<?> type = TRANSACTION_STATE.getDeclaringClass();
+        Class<?> type = TRANSACTION_STATE == null ? null : TRANSACTION_STATE.getDeclaringClass();
         try {
-            return connection.isWrapperFor(type)
+            return type != null && connection.isWrapperFor(type)
                     && String.valueOf(ReflectionUtils.invokeMethod(TRANSACTION_STATE, connection.unwrap(type))).equals("FAILED");
         } catch (SQLException | RuntimeException e) { // it has been closed
             return false;

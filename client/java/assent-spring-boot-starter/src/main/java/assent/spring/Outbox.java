@@ -24,9 +24,12 @@ import org.springframework.jdbc.core.ConnectionCallback;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.ConnectionProxy;
+import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.SimpleConnectionHandle;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.transaction.IllegalTransactionStateException;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
@@ -41,6 +44,8 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final boolean HAS_LISTENERS =
             ClassUtils.isPresent("org.springframework.transaction.TransactionExecutionListener", Outbox.class.getClassLoader());
+    private static final TransactionDefinition MANDATORY =
+            new DefaultTransactionDefinition(TransactionDefinition.PROPAGATION_MANDATORY);
 
     private final OutboxWriter writer;
     private final DataSource dataSource;
@@ -144,13 +149,32 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
                 return hooks;
             }
         }
-        if (OpenManagers.findOwner(dataSource) == null && hasOtherTransaction()) {
+        if (OpenManagers.findOwner(dataSource) == null && lacksManager()) {
+            doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a message is sent on a connection that no "
+                    + "transaction manager commits, so it is lost unless JTA has enlisted that connection. Send it in a "
+                    + "transaction of the outbox's data source");
+        } else if (OpenManagers.findOwner(dataSource) == null && hasOtherTransaction()) {
             doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a message is sent while another data source "
                     + "has a transaction, and is delivered even if that one rolls back. Use an outbox of that database");
         }
+        LocalScope.find().watchCommit(doubts, "a transaction with a message", false);
         Hooks hooks = new Hooks();
         TransactionSynchronizationManager.registerSynchronization(hooks);
         return hooks;
+    }
+
+    /** The connection has only joined another manager's synchronization, and its pool has no auto-commit. */
+    private boolean lacksManager() {
+        if (!(TransactionSynchronizationManager.getResource(dataSource) instanceof ConnectionHolder holder)
+                || !holder.isSynchronizedWithTransaction()) {
+            return false;
+        }
+        try { // the holder does not reveal whether it has a transaction, and joining one changes nothing
+            new DataSourceTransactionManager(dataSource).getTransaction(MANDATORY);
+            return false;
+        } catch (IllegalTransactionStateException e) {
+            return isInLocalTransaction();
+        }
     }
 
     /** A data source that has only joined the synchronization keeps its auto-commit. */
@@ -215,7 +239,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         private void stampRows() {
             if (batch.needsStamp()) {
                 jdbc.execute((ConnectionCallback<Void>) connection -> {
-                    batch.stampRows(connection);
+                    batch.stampRows(unwrap(connection)); // Spring's timeout applies neither to a commit nor to a rollback
                     return null;
                 });
             }

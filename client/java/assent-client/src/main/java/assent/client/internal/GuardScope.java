@@ -1,5 +1,6 @@
 package assent.client.internal;
 
+import java.sql.Connection;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -8,17 +9,24 @@ public final class GuardScope implements TransactionSynchronization {
     private static final ThreadLocal<GuardScope> INNERMOST = new ThreadLocal<>();
 
     private final GuardScope outer = INNERMOST.get();
+    private final Connection connection;
     private boolean suspended;
     private boolean ended;
 
-    private GuardScope() {
+    private GuardScope(Connection connection) {
+        this.connection = connection;
     }
 
-    public static void open() {
+    public static void open(Connection connection) {
         if (TransactionSynchronizationManager.isSynchronizationActive()) {
-            INNERMOST.set(new GuardScope());
+            INNERMOST.set(new GuardScope(connection));
             TransactionSynchronizationManager.registerSynchronization(INNERMOST.get());
         }
+    }
+
+    /** Whether the guard's innermost transaction runs on this connection. */
+    public static boolean isOf(Connection connection) {
+        return INNERMOST.get() != null && INNERMOST.get().connection == connection;
     }
 
     public static boolean isOpen() {

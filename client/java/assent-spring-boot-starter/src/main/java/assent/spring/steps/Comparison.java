@@ -48,6 +48,7 @@ public final class Comparison {
                     + "its callbacks do not get. Declare that class, or pass a plain collection or map"),
             new Property(Comparison::losesOrder,
                     "the order of a map or set. Declare it as Map, Set or its own class, or pass a list"),
+            new Property(Comparison::losesFieldsOfKeys, "the fields of a map's key that its text lacks. Pass a list of records"),
             compare(ByteBuffer.class, bytes -> List.of(bytes.order(), bytes.position()),
                     "the byte order or position of a ByteBuffer. Pass its values, or a byte[]"),
             compare(XMLGregorianCalendar.class, XMLGregorianCalendar::getTimezone,
@@ -129,6 +130,13 @@ public final class Comparison {
         return keys.stream().limit(PROBED_KEYS).anyMatch(key -> key instanceof String text
                 && Stream.of(text.toUpperCase(Locale.ROOT), text.toLowerCase(Locale.ROOT))
                         .anyMatch(other -> !other.equals(text) && keys.contains(other)));
+    }
+
+    /** Their {@code equals} may use only an id. */
+    private static boolean losesFieldsOfKeys(Object value, Object copy) {
+        return value != copy && value instanceof Map<?, ?> map && copy instanceof Map<?, ?> other
+                && map.keySet().stream().limit(PROBED_KEYS).filter(key -> key != null && !isPlatformClass(key.getClass()))
+                        .anyMatch(key -> other.keySet().stream().anyMatch(read -> key.equals(read) && !isSame(key, read)));
     }
 
     private static boolean losesOrder(Object value, Object copy) {

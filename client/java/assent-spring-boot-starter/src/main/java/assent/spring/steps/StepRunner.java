@@ -19,6 +19,7 @@ import java.util.Map;
 import org.aopalliance.intercept.MethodInvocation;
 import org.springframework.aop.ProxyMethodInvocation;
 import org.springframework.transaction.IllegalTransactionStateException;
+import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
 import org.springframework.util.ClassUtils;
@@ -107,7 +108,7 @@ final class StepRunner {
                                 + "not the caller's outcome. Use a confirm or the compensation");
                     }
                     if (method.keepsResult()) {
-                        attempt.keepResult(json.encodeResult(method, value));
+                        runAfterListeners(() -> attempt.keepResult(json.encodeResult(method, value)));
                     }
                     if (StepScope.HAS_JPA) {
                         owners.addAll(StepEntities.findOwners(value));
@@ -130,6 +131,16 @@ final class StepRunner {
             }
             throw e;
         }
+    }
+
+    /** Those of the phase {@code BEFORE_COMMIT} are part of the step, and may change its result. */
+    private static void runAfterListeners(Runnable work) {
+        TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+            @Override
+            public void beforeCommit(boolean readOnly) {
+                work.run();
+            }
+        });
     }
 
     /** The interceptor next to the method. */

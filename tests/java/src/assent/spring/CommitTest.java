@@ -1,0 +1,162 @@
+package assent.spring;
+
+import static assent.test.World.MARIADB;
+import static assent.test.World.POSTGRESQL;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import assent.client.Guard;
+import assent.client.GuardContext;
+import assent.jta.AssentJta;
+import assent.test.World;
+import jakarta.persistence.EntityManagerFactory;
+import jakarta.transaction.Synchronization;
+import java.sql.SQLException;
+import java.util.Map;
+import java.util.UUID;
+import java.util.concurrent.FutureTask;
+import javax.sql.DataSource;
+import org.hibernate.Transaction;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.PayloadApplicationEvent;
+import org.springframework.context.support.GenericApplicationContext;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
+import org.springframework.jdbc.support.JdbcTransactionManager;
+import org.springframework.orm.jpa.EntityManagerFactoryUtils;
+import org.springframework.orm.jpa.JpaTransactionManager;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionException;
+import org.springframework.transaction.TransactionStatus;
+import org.springframework.transaction.TransactionTimedOutException;
+import org.springframework.transaction.UnexpectedRollbackException;
+import org.springframework.transaction.event.TransactionPhase;
+import org.springframework.transaction.event.TransactionalApplicationListener;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/** The application's code still runs between the end of an effect and its commit. */
+class CommitTest {
+    private final String id = UUID.randomUUID().toString();
+    private final int account = World.openAccount(POSTGRESQL, MARIADB);
+
+    private record BeforeCompletion(Runnable work) implements Synchronization {
+        @Override
+        public void beforeCompletion() {
+            work.run();
+        }
+
+        @Override
+        public void afterCompletion(int status) {
+        }
+    }
+
+    @BeforeAll
+    static void createTables() throws SQLException {
+        Guard.unsigned(World.plain(POSTGRESQL)).createTable();
+        Guard.unsigned(World.plain(MARIADB)).createTable();
+    }
+
+    static void runBeforeCommit(Runnable work) {
+        TransactionalApplicationListener.<Runnable>forPayload(TransactionPhase.BEFORE_COMMIT, Runnable::run)
+                .onApplicationEvent(new PayloadApplicationEvent<>(work, work));
+    }
+
+    private boolean credit(DataSource source, Runnable afterwards) throws SQLException {
+        return Guard.unsigned(source).consumeMessage("commit", Map.of("id", id)::get, (connection, call) -> {
+            World.add(source, account, 1);
+            afterwards.run();
+        });
+    }
+
+    /** The first delivery fails and leaves nothing, so the second runs. */
+    private void checkFailure(String database, DataSource source, Runnable afterwards) throws SQLException {
+        assertThrows(SQLException.class, () -> credit(source, afterwards));
+        assertEquals(0, World.balance(database, account));
+        assertTrue(credit(source, () -> runBeforeCommit(() -> World.add(source, account, 10))));
+        assertFalse(credit(source, () -> { }));
+        assertEquals(11, World.balance(database, account));
+    }
+
+    private static Runnable ignoreError(DataSource source, String sql) {
+        return new FutureTask<>(() -> new JdbcTemplate(source).execute(sql), null);
+    }
+
+    private static Runnable markForRollback(DataSource source) {
+        return () -> new TransactionTemplate(new JdbcTransactionManager(source))
+                .executeWithoutResult(TransactionStatus::setRollbackOnly);
+    }
+
+    @ParameterizedTest
+    @CsvSource({"true, select missing", "false, rollback", "true,", "false,"})
+    void aListenerCannotEndTheTransactionUnnoticed(boolean isPostgresql, String sql) throws SQLException {
+        String database = isPostgresql ? POSTGRESQL : MARIADB;
+        DataSource source = World.plain(database);
+        checkFailure(database, source, () -> runBeforeCommit(sql == null ? markForRollback(source) : ignoreError(source, sql)));
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void theTransactionExceptionOfAListenerRollsBack(boolean isTimeout) throws SQLException {
+        checkFailure(POSTGRESQL, World.plain(POSTGRESQL), () -> runBeforeCommit(() -> {
+            throw isTimeout ? new TransactionTimedOutException("late") : new UnexpectedRollbackException("of an inner one");
+        }));
+    }
+
+    @Test
+    void aCallbackOfJpaCannotEndTheTransactionUnnoticed() throws SQLException {
+        try (ConfigurableApplicationContext context = StarterTest.start(OutboxTest.OwnPool.class, "assent.nodes=" + World.NODES);
+                EntityManagerFactory unit =
+                        Transfers.createUnit(factory -> factory.setDataSource(context.getBean(DataSource.class)), Map.of())) {
+            DataSource pool = context.getBean(DataSource.class);
+            try (GenericApplicationContext managers = new GenericApplicationContext()) {
+                managers.registerBean(GuardContext.class);
+                managers.registerBean(JpaTransactionManager.class, () -> new JpaTransactionManager(unit));
+                managers.refresh();
+                checkFailure(POSTGRESQL, pool, () -> ((Transaction) EntityManagerFactoryUtils
+                        .getTransactionalEntityManager(unit).getTransaction())
+                        .registerSynchronization(new BeforeCompletion(ignoreError(pool, "select missing"))));
+            }
+        }
+    }
+
+    @Test
+    void anEnclosingTransactionThatMustRollBackIsNotCommitted() {
+        DataSource source = World.plain(POSTGRESQL);
+        new TransactionTemplate(new JdbcTransactionManager(source)).executeWithoutResult(status -> {
+            assertThrows(SQLException.class, () -> credit(new TransactionAwareDataSourceProxy(source), markForRollback(source)));
+            status.setRollbackOnly();
+        });
+        assertEquals(0, World.balance(POSTGRESQL, account));
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void anErrorOfTheLastFlushEndsAJtaTransaction(boolean isGuarded) {
+        try (ConfigurableApplicationContext context = StarterTest.start(StarterTest.Bare.class, "assent.nodes=" + World.NODES,
+                "assent.datasources.bank-a.url=" + POSTGRESQL, "assent.datasources.bank-a.username=assent",
+                "assent.datasources.bank-a.password=" + World.PASSWORD)) {
+            DataSource pool = context.getBean(DataSource.class);
+            PlatformTransactionManager manager = context.getBean(PlatformTransactionManager.class);
+            Runnable fail = () -> context.getBean(AssentJta.class).registerInterposedSynchronization(new BeforeCompletion(() -> {
+                throw new StackOverflowError();
+            }));
+            if (isGuarded) {
+                assertThrows(SQLException.class, () -> credit(pool, fail));
+            } else {
+                assertThrows(TransactionException.class, () -> new TransactionTemplate(manager).executeWithoutResult(
+                        status -> {
+                            World.add(pool, account, 1);
+                            fail.run();
+                        }));
+            }
+            assertFalse(World.isLocked(POSTGRESQL, account));
+        }
+    }
+}
