@@ -1,6 +1,7 @@
 """What a handler does between the end of its guarded block and its response, for which the commit waits."""
 import asyncio
 import contextlib
+import os
 import secrets
 import threading
 
@@ -158,13 +159,21 @@ def test_the_connection_of_the_guard_may_end_after_the_block(participant, ending
 
 
 @pytest.mark.parametrize("kind", [kind for kind in KINDS if "alias" in kind])
-@pytest.mark.parametrize("status, reopens, balance", [(200, False, 110), (409, False, 100), (200, True, 111)])
+@pytest.mark.parametrize("status, reopens, balance", [
+    (200, "", 110), (409, "", 100), (200, "statement", 111), (200, "atomic", 110), (200, "fork", 110)])
 def test_a_view_may_close_its_connection_after_the_block(participant, status, reopens, balance):
     async def plan(participant, handle, open_block):
         await do_work(participant, handle, open_block)
         participant.closed = django.db.connections["bank"].connection
         django.db.connections.close_all()
-        if reopens:
+        if reopens == "atomic":
+            with django.db.transaction.atomic("bank"):
+                await participant.add(handle, 1)
+                django.db.transaction.set_rollback(True, "bank")
+        elif reopens == "fork":
+            os.waitpid(os.fork() or os._exit(0), 0)
+            assert participant.read_stored() == 110
+        elif reopens:
             await participant.add(handle, 1)
             assert participant.read_stored() == 111
         return status, {}

@@ -23,7 +23,7 @@ import servers
 import sqlalchemy
 import test_propagation
 from django.core.cache import cache
-from django.db import connections
+from django.db import IntegrityError, connections, transaction
 from django.db.backends.signals import connection_created
 from processes import until
 from sqlalchemy import orm
@@ -66,6 +66,27 @@ def settings(monkeypatch):
 def respond_in_turn(service, *responses):
     turns = iter(responses)
     service.then = lambda _: next(turns, None)
+
+
+@for_services("fastapi-psycopg")
+@pytest.mark.parametrize("path, report", [("/hook", "logged"), ("/credit/", "")])
+def test_a_redirect_that_drops_a_write_is_reported(caller, service, caplog, path, report):
+    respond_in_turn(service, service.respond(307, Location=path))
+    with expect_report(report, "which rolls that back", caplog), pytest.raises(assent.Error), caller.debit():
+        assert caller.credit().status_code == 307
+
+
+@for_services("django-wsgi")
+def test_set_rollback_holds_after_a_caught_error(caller, service, no_atomic_requests):
+    def insert(_):
+        with contextlib.suppress(IntegrityError):
+            DjangoAccount.objects.using("joined").create(id=caller.account, balance=0)
+        transaction.set_rollback(True, "joined")
+
+    service.then = insert
+    with pytest.raises(assent.Error), caller.debit():
+        assert caller.credit().status_code == 500
+    assert caller.read_balances() == (100, 100)
 
 
 @for_services("fastapi-asyncpg", "django-wsgi")

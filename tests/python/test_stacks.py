@@ -17,6 +17,7 @@ from stacks import Django, Session, enter, resolve
 from test_guard import make_request
 
 import assent
+from assent import _local
 from assent._rows import Rows
 from assent._transport import Transport
 
@@ -254,3 +255,35 @@ def test_transaction(request, assent_node, admin, postgresql, case, stack, mode,
         assert postgresql.balance(payer) == 25 and case.read() in ((0, 15) if reported == "FLAGGED" else (0,))
     assert case.seen_by_hooks == ([25] if scenario == "success" and stack.layer.has_hooks else [])
     until(lambda: not case.server.list_prepared() and not postgresql.list_prepared(), "no branch is prepared")
+
+
+@pytest.mark.parametrize("scenario", ["success"])
+@pytest.mark.parametrize("mode", ["guard", "XA", "AT"])
+@pytest.mark.parametrize("stack", [stack for stack in STACKS if stack.server == "postgresql"], ids=str)
+def test_an_error_after_the_last_check_fails_the_commit(assent_node, admin, case, stack, mode, monkeypatch):
+    """Another task or a handler of the log may catch one.  PostgreSQL would then roll back and report success."""
+    def fail_first(owner, name):
+        async def end(local):
+            monkeypatch.undo()
+            with contextlib.suppress(Exception):
+                await local.database.execute("select missing")
+            await getattr(local, name)()
+
+        monkeypatch.setattr(owner, name, end)
+
+    async def test(layer):
+        async with contextlib.AsyncExitStack() as stack:
+            if mode == "guard":
+                guard = (assent.AsyncGuard if case.is_async else assent.Guard)(key=None)
+                await stack.enter_async_context(enter(guard.consume(layer.handle, {"id": case.account}, consumer="late")))
+            else:
+                client = (assent.AsyncClient if case.is_async else assent.Client)(assent_node.url, timeout=90)
+                await stack.enter_async_context(enter(client))
+                await resolve((await stack.enter_async_context(enter(client.transaction(mode)))).join("postgresql", layer.handle))
+            await layer.add(case.account, 25)
+            (local,) = _local.enlisted.values()
+            fail_first(type(local), "prepare" if mode == "XA" else "commit")
+
+    with pytest.raises(Exception, match="transaction is aborted|failed or ended inside"):
+        stack.run(case.server, test)
+    assert case.read() == 0

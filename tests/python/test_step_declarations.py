@@ -167,7 +167,7 @@ def test_a_value_with_an_equality_of_its_own_causes_a_warning(caplog, base):
 def test_a_zone_of_another_library_causes_a_warning(caplog):
     class Summer(datetime.tzinfo):
         def utcoffset(self, time):
-            return time and datetime.timedelta(hours=2)
+            return datetime.timedelta(hours=2 if time.month == 7 else 1)
 
     for zone, is_reported in (datetime.timezone(datetime.timedelta(hours=2)), False), (Summer(), True):
         _values.store(datetime.datetime(2026, 7, 1, tzinfo=zone), [datetime.datetime])
@@ -584,9 +584,12 @@ def test_a_saga_that_outlives_the_rollback_of_its_block_is_logged(assent_client,
                     raise KeyError
 
 
-def test_a_step_without_a_transaction_reports_a_rollback(postgresql, caplog):
+@pytest.mark.parametrize("server, way, report", [
+    ("postgresql", "rollback", "logged"), ("mariadb", "sql", "logged"), ("mariadb", "commit", ""), ("mariadb", "cursor", "")])
+def test_a_step_without_a_transaction_reports_a_rollback(request, caplog, server, way, report):
     def move(connection):
-        connection.rollback()
+        connection.cursor().execute("rollback") if way == "sql" else getattr(connection, way)()  # the first like a deadlock
 
-    assent.Steps(postgresql.connect).saga_step(compensate=move, require_transaction=False)(move)()
-    assert "commits after rollback() has undone" in caplog.text
+    step = assent.Steps(request.getfixturevalue(server).connect).saga_step(compensate=move, require_transaction=False)(move)
+    with stacks.expect_report(report, "commits after a rollback or deadlock", caplog):
+        step()

@@ -366,6 +366,21 @@ def test_an_interrupted_commit_is_reported_or_rolled_back(client, bank, monkeypa
     bank.check(*((75, 125) if arrives else (100, 100)))
 
 
+def test_the_interrupted_vote_of_a_nested_block_is_reported_or_rolled_back(client, bank, monkeypatch):
+    async def interrupt(tx, *arguments):
+        await request_commit(tx, *arguments)
+        monkeypatch.undo()
+        raise TimeoutError
+
+    request_commit = assent.Transaction._request_commit
+    with client.transaction(wait=90) as tx:
+        monkeypatch.setattr(assent.Transaction, "_request_commit", interrupt)
+        with pytest.raises(TimeoutError, match="may have committed despite"), client.transaction(parent=tx.xid) as nested:
+            bank.transfer(nested)
+    check_end(client, nested, "COMMITTED")
+    bank.check(75, 125)
+
+
 @MODES
 def test_a_lost_commit_response_is_retried(proxy, bank, mode):
     proxy.lose_responses(COMMIT, 1)

@@ -211,6 +211,10 @@ class Database:
         """Whether the driver knows that an open session has no transaction.  Nothing is sent."""
         return False
 
+    def has_failed(self) -> bool:
+        """Whether the driver knows that a commit would roll back, without an error.  Nothing is sent."""
+        return False
+
     def is_undisturbed(self) -> bool:
         """Whether the driver knows that the transaction of `begin()` is open and has not failed.  Nothing is sent."""
         return False

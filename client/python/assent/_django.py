@@ -151,7 +151,7 @@ class DjangoLocal(Local):
         """The rest of the view runs in the transaction, but an error there does not end it."""
         self._atomic._from_testcase = True  # or Django would refuse atomic(durable=True)
         setattr(self._atomic, HELD, True)
-        self._usage.has_statements, self.handle.rollback_exc = False, None
+        self._usage.has_statements = False
         self._usage.held_depth = len(self.handle.savepoint_ids)
 
     def can_end_hold(self) -> bool:
@@ -186,6 +186,9 @@ class DjangoLocal(Local):
         if not self.runs_hooks:
             del self.handle.run_on_commit[self._earlier_hooks :]
         self._hooks = [] if self._is_in_test else self.handle.run_on_commit
+        # Since `flush()`, a handler of the log may have caught an error.
+        if not self.database.is_prepared and (self.handle.needs_rollback or self.database.has_failed()):
+            raise Error("CONFLICT", ENDED)
         if self.database.is_fenced:
             self._has_committed_branch = self.database.is_prepared  # if this commit fails, the leader's follows
             await super().commit()
@@ -259,8 +262,7 @@ def find_wrapper(handle: Any) -> Any:
 def suspend_transactions(alias: str) -> Iterator[None]:
     """Give `alias` a new connection if it has a transaction, and every alias that is part of a block."""
     own = find_wrapper(alias)
-    for wrapper in connections.all(initialized_only=True):  # a new connection would wait for their locks
-        run(commit_held_blocks(wrapper))
+    run(commit_held_blocks(own))  # a new connection would wait for their locks
     is_busy = own.connection is not None and (own.in_atomic_block or not own.autocommit)
     with contextlib.ExitStack() as stack:
         for wrapper in connections.all(initialized_only=True):

@@ -8,6 +8,7 @@ import datetime
 import decimal
 import functools
 import itertools
+import os
 import types
 import weakref
 from collections.abc import Callable, Iterator
@@ -90,6 +91,7 @@ class Usage:
     atomic: object = None  # the block's own
     has_statements = False
     has_rollback = False  # which Django has refused
+    wants_rollback = False  # by set_rollback() outside its own atomic()
     held_depth: int | None = None  # of the savepoints, while the block has ended and waits for the response
     source: object = None  # of such a block
     is_closing = False  # the view has closed its connection
@@ -121,7 +123,7 @@ class Usage:
     def recover(self, wrapper: Any) -> None:
         """Django marks the transaction for a rollback after the error has left the cursor."""
         is_of_model = wrapper.rollback_exc is not None and self.is_autocommit_expected(wrapper)  # as a ValueError
-        if self._has_undone_error or (is_of_model and not wrapper.closed_in_transaction):
+        if not self.wants_rollback and (self._has_undone_error or (is_of_model and not wrapper.closed_in_transaction)):
             wrapper.needs_rollback, wrapper.rollback_exc, self._has_undone_error = False, None, False
 
     def run_alone(self, wrapper: Any, send: Callable[[], Any]) -> Any:
@@ -330,6 +332,7 @@ def watch_enclosing_atomics(warning: str = "") -> None:
 
 def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
     wrapper = transaction.get_connection(atomic.using)
+    finish_close(wrapper)
     if current_handler.get() and (usage := blocks.get(wrapper)) and usage.is_autocommit_expected(wrapper):
         usage.recover(wrapper)
         atomic.savepoint = True
@@ -435,9 +438,12 @@ def roll_back(original: Callable[[Any], None], wrapper: Any) -> None:
     original(wrapper)
 
 
-def set_rollback(original: Callable[..., None], wrapper: Any, *args: Any, **options: Any) -> None:
-    wrapper.rollback_exc = None  # or `Usage.recover()` would take an earlier error for the cause
-    original(wrapper, *args, **options)
+def set_rollback(original: Callable[..., None], wrapper: Any, rollback: bool) -> None:
+    original(wrapper, rollback)
+    if (usage := blocks.get(wrapper)) and (
+        usage.is_autocommit_expected(wrapper) or usage.is_between_transactions(wrapper)
+    ):
+        usage.wants_rollback = rollback
 
 
 def connect(original: Callable[[Any], None], wrapper: Any) -> None:
@@ -462,10 +468,20 @@ def defer_close(original: Callable[[Any], None], wrapper: Any) -> None:
         original(wrapper)
 
 
-def ensure_connection(original: Callable[[Any], None], wrapper: Any) -> None:
-    """After that, the view expects a new connection, perhaps to another database."""
+def finish_close(wrapper: Any) -> None:
+    """The view expects a new connection, perhaps to another database."""
     if (usage := blocks.get(wrapper)) and usage.is_closing and (handler := current_handler.get()):
         run(handler.commit_early(usage.source))
+
+
+def finish_closes() -> None:
+    """The view may have closed them so that a child process does not share them."""
+    for wrapper in connections.all(initialized_only=True) if current_handler.get() and blocks else ():
+        finish_close(wrapper)
+
+
+def ensure_connection(original: Callable[[Any], None], wrapper: Any) -> None:
+    finish_close(wrapper)
     original(wrapper)
 
 
@@ -521,3 +537,4 @@ replace_method(BaseDatabaseWrapper, "_close", close)
 replace_method(HttpResponseBase, "close", close_response)
 replace_method(ASGIHandler, "send_response", send_response)
 request_started.connect(forget_outcome)
+os.register_at_fork(before=finish_closes)

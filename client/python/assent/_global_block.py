@@ -116,7 +116,7 @@ async def run_global(
         if outer is not None:
             outer._accept_vote(child)
     except BaseException as error:
-        if has_voted and not is_nested and not isinstance(error, Error | OutcomeUnknown):
+        if has_voted and not role.is_joined and not isinstance(error, Error | OutcomeUnknown):
             await tx._report_interruption(error)
         raise
     finally:

@@ -10,7 +10,7 @@ import contextlib
 import re
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
-from urllib.parse import parse_qsl, unquote
+from urllib.parse import parse_qsl, unquote, urlsplit
 
 from ._call import Request, list_targets
 from ._client import AsyncClient, Client
@@ -42,6 +42,10 @@ from ._unseen_writes import SEVERAL, TABLES_HEADER, Policy, list_views
 Stack = contextlib.AsyncExitStack[bool | None]
 
 REFUSAL_CHARACTERS_MAX = 500
+REDIRECTED = (
+    "the joined request {} has written and responds with {}, which rolls that back, but its caller may commit after "
+    "following the redirect: respond with 303"
+)
 FOUND = (
     "a joined request has written and then responds with 302, which may also lead to a login or an error page: respond "
     "with 303 after a success, and with an error status after a failure"
@@ -169,6 +173,10 @@ class JoinedRequest:
         assert self.tx is not None
         is_success = 200 <= status < 300 or status == NOT_MODIFIED
         if not is_success and not self._has_redirected_after_work(status, location):
+            path = unquote(urlsplit(location).path).rstrip("/")
+            is_same = path.endswith(unquote(self._request.target.partition("?")[0]).rstrip("/"))
+            if status in (301, 307, 308) and not is_same and has_work(self.tx._scope):
+                warn_once(REDIRECTED.format(route, status))
             await self.roll_back(UnsuccessfulResponse())
             return
         for _, resource, local in self.tx._members:

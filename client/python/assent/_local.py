@@ -32,6 +32,7 @@ from ._sql_text import calls_routine, has_writing_clause, read_start, reads_cata
 from ._unseen_writes import WRITE, TableUsage, check_outside_rows
 
 IN_USE = "another block is using the connection: give each thread or task one of its own, as from a pool"
+NO_SAVEPOINT = 1305
 CLIENT_ERRORS = range(2000, 3000)  # of MariaDB and MySQL
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
 LATE_WRITE = (
@@ -266,12 +267,21 @@ class Local:
     async def flush(self) -> None:
         """Write the framework's pending changes, or fail if it has given up the transaction."""
 
-    async def verify_open(self) -> None:
-        """Fail after an error that the application has caught, because PostgreSQL's commit would roll back."""
+    async def mark_start(self) -> None:
+        """For `verify_open()`.  After a deadlock, MariaDB and MySQL begin another transaction."""
+        if "mysql" in self.database.KINDS:
+            await self.database.mark()
+
+    async def verify_open(self) -> bool:
+        """Fail after a caught error that would roll back PostgreSQL's commit.  False: earlier work has been undone."""
+        database = self.database
         try:
-            await self.database.execute("select 1")
+            await database.execute(database.UNMARK if "mysql" in database.KINDS else "select 1")
         except Exception as error:
-            raise Error("CONFLICT", ENDED) from error
+            if read_error_code(error) != NO_SAVEPOINT:
+                raise Error("CONFLICT", ENDED) from error
+            return database.may_have_committed
+        return not database.is_rollback_only
 
     def record_writes(self, effects: list[Effect]) -> None:
         """Add the writes of a step to `effects`, unless the hooks of a framework do that."""

@@ -28,6 +28,8 @@ from ._psycopg_hooks import (
 
 CANCEL_SECONDS = 5.0
 GRACE_SECONDS = 1.0  # a wait that began at the join gets the clearer error of the server's own limit
+# In a failed transaction, COMMIT and PREPARE roll back without an error.  This fails first, in the same round trip.
+UNLESS_FAILED = "select pg_catalog.pg_backend_pid(); "
 INVALID_SCHEMA_NAME = "3F000"
 
 
@@ -127,6 +129,9 @@ class Psycopg(PostgreSql):
     def is_idle(self) -> bool:
         return bool(self.connection.info.transaction_status == 0)  # libpq's PQTRANS_IDLE
 
+    def has_failed(self) -> bool:
+        return not self.is_closed() and self.connection.info.transaction_status == 3  # libpq's PQTRANS_INERROR
+
     def is_undisturbed(self) -> bool:
         has_ended = self.is_rollback_only or self.may_have_committed or self.has_continued()
         return not has_ended and self.connection.info.transaction_status == 2  # libpq's PQTRANS_INTRANS
@@ -168,7 +173,7 @@ class Psycopg(PostgreSql):
 
     async def _prepare(self) -> None:
         # A failed tpc_prepare(), for example by a serialization failure, would leave the connection unusable.
-        await self.execute(f"prepare transaction '{self.prepared_id}'{self.REOPEN}")
+        await self.execute(f"{UNLESS_FAILED}prepare transaction '{self.prepared_id}'{self.REOPEN}")
         self.is_prepared = True
         await self._forget_branch()
         self._is_busy = False
@@ -178,8 +183,12 @@ class Psycopg(PostgreSql):
             await resolve(getattr(self.connection, f"tpc_{verb}")(self.prepared_id))
         elif self.is_fenced:
             if verb == "commit":
-                await self.execute(f"commit{self.REOPEN}")
+                await self.execute(f"{UNLESS_FAILED}commit{self.REOPEN}")
             await self._forget_branch()
+        elif verb == "commit" and self.has_failed():
+            raise Error("CONFLICT", ENDED)
+        elif verb == "commit" and self.is_async and not getattr(self.connection, "_num_transactions", 0):
+            await self.execute(f"{UNLESS_FAILED}commit")  # the statement of another task may precede it
         else:
             await resolve(getattr(self.connection, verb)())
 
@@ -327,13 +336,21 @@ class Asyncpg(PostgreSql):
         await self.transaction.start()
 
     async def _prepare(self) -> None:
-        await self.execute(f"prepare transaction '{self.prepared_id}'; begin")
+        await self.execute(f"{UNLESS_FAILED}prepare transaction '{self.prepared_id}'; begin")
         self.is_prepared = True
         await self._end_transaction("rollback")  # of nothing
         self._is_busy = False
 
+    @staticmethod
+    async def _check_tag(query: Callable[..., Any], sql: str, *rest: object) -> object:
+        if (tag := await query(sql, *rest)) == "ROLLBACK" and sql.lower().startswith("commit"):
+            raise Error("CONFLICT", ENDED)
+        return tag
+
     async def _end_transaction(self, verb: str) -> None:
         transaction, self.transaction = self.transaction, None  # it cannot be used again, even after a failure
+        if verb == "commit" and not self.is_closed():
+            self._replace_method("query", self._check_tag, self.connection._protocol)
         if transaction is not None:
             await getattr(transaction, verb)()
         elif await self.has_transaction():

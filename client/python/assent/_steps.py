@@ -490,6 +490,7 @@ class Steps:
             async with open_handle(declaration.database) as handle, contextlib.AsyncExitStack() as stack:
                 work = await open_work(declaration, handle)
                 await stack.enter_async_context(run_transaction(local := work.local))
+                await local.mark_start()
                 with (block := Block(None, is_strict=True, is_joined=False)):
                     yield work
                     execution.check_outcome(work.result)
@@ -501,9 +502,8 @@ class Steps:
                 if block.failure:
                     raise Error("CONFLICT", block.failure)
                 check_losses(block)
-                await local.verify_open()
-                if local.database.is_rollback_only:
-                    warn_once(f"the step {declaration.name} commits after rollback() has undone its earlier work")
+                if not await local.verify_open():
+                    warn_once(f"the step {declaration.name} commits after a rollback or deadlock has undone its work")
         record_commit()
         if (handler := get_handler_scope()) is not None and handler.is_repeated:  # this step has no guard row
             warn_once(handler.REPEATED.format(name))

@@ -75,6 +75,12 @@ def name_zone(value: object) -> str | None:
     return zone.key if isinstance(zone, zoneinfo.ZoneInfo) and zone.key != "UTC" else None
 
 
+def loses_rules(zone: datetime.tzinfo | None) -> bool:
+    with contextlib.suppress(Exception):  # it needs a time
+        return zone is not None and not isinstance(zone, zoneinfo.ZoneInfo) and zone.utcoffset(None) is None
+    return True
+
+
 def find_models(value: Any, path: str = "") -> collections.abc.Iterator[tuple[str, Any]]:
     """The pydantic models within a value, each with its path."""
     members: collections.abc.Iterable[tuple[object, object]] = ()
@@ -242,8 +248,7 @@ def is_same(given: Any, loaded: Any) -> bool:
         return (
             has_same_state and given.model_fields_set == loaded.model_fields_set and is_same(dict(given), dict(loaded))
         )
-    zone = given.tzinfo if isinstance(given, datetime.datetime) else None
-    if zone is not None and not isinstance(zone, zoneinfo.ZoneInfo) and zone.utcoffset(None) is None:
+    if isinstance(given, datetime.datetime) and loses_rules(zone := given.tzinfo):
         warn_once(f"a step's callback gets a time with only the offset of its {type(zone).__name__}: use ZoneInfo")
     if name_zone(given) == FOLD and given == loaded and not loaded.fold:
         warn_once("a step's callback gets a time of a model without its `fold`, so an hour early: use times in UTC")
