@@ -93,6 +93,7 @@ import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.mybatis.spring.SqlSessionFactoryBean;
 import org.mybatis.spring.SqlSessionTemplate;
+import org.springframework.context.PayloadApplicationEvent;
 import org.springframework.context.i18n.LocaleContextHolder;
 import org.springframework.dao.DataAccessException;
 import org.springframework.http.HttpEntity;
@@ -103,7 +104,14 @@ import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.scheduling.TaskScheduler;
 import org.springframework.scheduling.config.FixedRateTask;
 import org.springframework.scheduling.config.ScheduledTaskRegistrar;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.UnexpectedRollbackException;
+import org.springframework.transaction.event.TransactionPhase;
+import org.springframework.transaction.event.TransactionalApplicationListener;
+import org.springframework.transaction.support.AbstractPlatformTransactionManager;
+import org.springframework.transaction.support.DefaultTransactionDefinition;
+import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.LinkedCaseInsensitiveMap;
@@ -947,6 +955,57 @@ class LibraryTest {
             FEE.get()[0] = 5;
         }))), Map.of())));
         assertEquals(List.of(5L), Shop.listEvents(account));
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"error", "late hook"})
+    void theLastCallbacksOfAJoinedRequestCanPreventItsVote(String way) {
+        assertThrows(RuntimeException.class, () -> join(() -> {
+            write.run();
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void beforeCommit(boolean readOnly) {
+                    if (way.equals("error")) {
+                        throw new StackOverflowError();
+                    }
+                }
+
+                @Override
+                public void beforeCompletion() {
+                    if (way.equals("late hook")) {
+                        TransactionalApplicationListener.forPayload(TransactionPhase.AFTER_COMMIT, payload -> { })
+                                .onApplicationEvent(new PayloadApplicationEvent<>(way, way));
+                    }
+                }
+            });
+        }));
+        assertEquals(0, readBalance(POSTGRESQL, account));
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aTransactionThatIsLeftOpenRollsBackWithTheOneAroundIt(boolean isStep) {
+        Code leak = () -> {
+            write.run();
+            s.context.getBean(PlatformTransactionManager.class)
+                    .getTransaction(new DefaultTransactionDefinition(TransactionDefinition.PROPAGATION_REQUIRES_NEW));
+        };
+        Consumer<Code> way = isStep ? LibraryTest::runStep : LibraryTest::join;
+        assertTrue(Service.describe(assertThrows(RuntimeException.class, () -> way.accept(leak))).contains("has not ended"));
+        way.accept(write);
+        assertEquals(1, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void aManagerThatKeepsTheWritesOfFailedMethodsIsReported() {
+        AbstractPlatformTransactionManager manager = s.context.getBean(AbstractPlatformTransactionManager.class);
+        manager.setGlobalRollbackOnParticipationFailure(false);
+        try {
+            assertTrue(StepsTest.collectWarnings("assent.jta", "This may be", () -> join(() -> s.run(true, write))).toString()
+                    .contains("globalRollbackOnParticipationFailure"));
+        } finally {
+            manager.setGlobalRollbackOnParticipationFailure(true);
+        }
     }
 
     @Test

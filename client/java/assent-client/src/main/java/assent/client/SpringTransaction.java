@@ -34,6 +34,8 @@ final class SpringTransaction {
     private static final AtomicBoolean WARNED_OF_SUBMISSION = new AtomicBoolean();
     private static final AtomicBoolean WARNED_OF_DIALECT = new AtomicBoolean();
     private static final AtomicBoolean WARNED_OF_DISCARD = new AtomicBoolean();
+    private static final List<String> LIBRARIES =
+            List.of("assent.spring.", "assent.client.", "org.springframework.jdbc.", "org.springframework.orm.", "org.mybatis.");
     private static final String ROLLBACK_ONLY = "the guard's transaction is marked as rollback-only, as after a caught "
             + "exception of a @Transactional method";
     /** The guard's result is a statement about what has been committed, so it cannot wait for an enclosing transaction. */
@@ -125,11 +127,11 @@ final class SpringTransaction {
         });
     }
 
-    /** Those that may run code of the application. */
+    /** Those that run code of the application. */
     private static long countCallbacks() {
         return !TransactionSynchronizationManager.isSynchronizationActive() ? 0 : TransactionSynchronizationManager
-                .getSynchronizations().stream().map(each -> each.getClass().getPackageName())
-                .filter(name -> !name.equals("assent.spring") && !name.equals("assent.client.internal")).count();
+                .getSynchronizations().stream().map(each -> each.getClass().getName())
+                .filter(name -> LIBRARIES.stream().noneMatch(name::startsWith)).count();
     }
 
     /** Returns false if no callback would precede the step, or no manager commits the connection. */
@@ -208,6 +210,12 @@ final class SpringTransaction {
                     if (manager instanceof DataSourceTransactionManager && status.isRollbackOnly()) {
                         throw new IllegalStateException(ROLLBACK_ONLY);
                     }
+                }
+            });
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public int getOrder() {
+                    return HIGHEST_PRECEDENCE;
                 }
 
                 /** After a callback's {@code TransactionException}, that manager only restores auto-commit, which commits. */

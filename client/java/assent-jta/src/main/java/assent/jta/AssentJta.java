@@ -180,6 +180,23 @@ public final class AssentJta
         return getStatus() == Status.STATUS_NO_TRANSACTION && begun instanceof GlobalTransaction ours && !ours.isRolledBack();
     }
 
+    /**
+     * Not part of the API. If the application has left another transaction open in the place of {@code begun}, this rolls that
+     * back and resumes {@code begun}, which then cannot commit.
+     */
+    public void reclaim(Transaction begun) throws SystemException {
+        if (begun instanceof GlobalTransaction ours && ours.isActive() && isActive() && currentTransaction() != ours) {
+            rollback();
+            try {
+                resume(ours);
+            } catch (InvalidTransactionException e) {
+                throw (SystemException) new SystemException("cannot resume " + ours).initCause(e);
+            }
+            ours.markForRollback(new AssentException("CONFLICT", "a transaction that has begun within this one has not ended, as "
+                    + "after getTransaction() without commit() or rollback()", null));
+        }
+    }
+
     /** Not part of the API. Like {@link #setRollbackOnly}, but the commit's exception has this cause. */
     public void markForRollback(Throwable cause) {
         requireTransaction().markForRollback(cause);

@@ -429,6 +429,7 @@ public final class AssentPropagation {
         /** Prepares the work, which then commits or rolls back with the caller. Send no part of a response before that. */
         public void vote() throws JoinException {
             try {
+                jta.reclaim(transaction);
                 if (jta.currentTransaction() != transaction) {
                     recordEscape("the handler has ended the request's transaction by itself");
                     throw new JoinException(500, "cannot vote for the commit: the handler has ended the transaction", null);
@@ -451,6 +452,7 @@ public final class AssentPropagation {
         /** Does nothing if the transaction has ended. */
         public void rollBack() {
             try {
+                jta.reclaim(transaction);
                 if (jta.currentTransaction() == transaction) {
                     jta.rollback();
                 }

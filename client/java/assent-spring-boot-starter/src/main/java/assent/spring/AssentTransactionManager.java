@@ -120,6 +120,11 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         }
         Transaction begun = scope.begun;
         scope.begun = null;
+        try {
+            jta.reclaim(begun);
+        } catch (SystemException e) {
+            throw new TransactionSystemException("cannot roll back a transaction that the application has left open", e);
+        }
         return jta.hasLeft(begun);
     }
 
@@ -180,6 +185,11 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             jta.noteMethod(() -> !status.isNewTransaction() && !status.isCompleted(), determineTimeout(definition));
             if (!status.isNewTransaction() && isOutsideMethods()) {
                 jta.putResource(OUTERMOST_METHOD, status);
+                if (!isGlobalRollbackOnParticipationFailure() && !definition.isReadOnly()) {
+                    jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, "without "
+                            + "globalRollbackOnParticipationFailure, the writes of a failed method commit with a joined request, "
+                            + "step or effect that catches its exception. Let that exception pass");
+                }
             }
         }
         if (status.hasTransaction() && !status.isNewTransaction() && !definition.isReadOnly() && jta.isLibraryTransaction()) {

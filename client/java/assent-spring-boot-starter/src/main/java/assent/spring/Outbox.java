@@ -29,6 +29,7 @@ import org.springframework.jdbc.datasource.SimpleConnectionHandle;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -151,8 +152,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         }
         if (OpenManagers.findOwner(dataSource) == null && lacksManager()) {
             doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a message is sent on a connection that no "
-                    + "transaction manager commits, so it is lost unless JTA has enlisted that connection. Send it in a "
-                    + "transaction of the outbox's data source");
+                    + "transaction manager commits, so it is lost. Send it in a transaction of the outbox's data source");
         } else if (OpenManagers.findOwner(dataSource) == null && hasOtherTransaction()) {
             doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a message is sent while another data source "
                     + "has a transaction, and is delivered even if that one rolls back. Use an outbox of that database");
@@ -166,7 +166,8 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     /** The connection has only joined another manager's synchronization, and its pool has no auto-commit. */
     private boolean lacksManager() {
         if (!(TransactionSynchronizationManager.getResource(dataSource) instanceof ConnectionHolder holder)
-                || !holder.isSynchronizedWithTransaction()) {
+                || !holder.isSynchronizedWithTransaction()
+                || context != null && context.getBeanNamesForType(JtaTransactionManager.class).length > 0) {
             return false;
         }
         try { // the holder does not reveal whether it has a transaction, and joining one changes nothing

@@ -27,7 +27,7 @@ public final class JoinedSynchronizations implements AutoCloseable {
     private final Set<TransactionSynchronization> triggered = Collections.newSetFromMap(new IdentityHashMap<>());
     private final boolean isRequired;
     private Exception handlerException;
-    private RuntimeException failure;
+    private Throwable failure;
     private boolean hasLeftHandler;
     private boolean completing;
     private boolean voted;
@@ -76,7 +76,7 @@ public final class JoinedSynchronizations implements AutoCloseable {
         triggerBeforeCommit();
         try {
             TransactionSynchronizationUtils.triggerFlush();
-        } catch (RuntimeException e) {
+        } catch (Throwable e) {
             failure = failure == null ? e : failure;
         }
     }
@@ -100,6 +100,7 @@ public final class JoinedSynchronizations implements AutoCloseable {
         }
         refuseHooks();
         beforeCompletion();
+        refuseHooks(); // it may have added some
         joined.vote();
         voted = true;
     }
@@ -130,7 +131,7 @@ public final class JoinedSynchronizations implements AutoCloseable {
                     each.beforeCommit(false);
                 }
             }
-        } catch (RuntimeException e) {
+        } catch (Throwable e) { // Spring only logs what leaves an interceptor
             failure = e;
         }
     }
