@@ -54,6 +54,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     private final DoubtPolicy doubts = new DoubtPolicy(LOG);
     private final PayloadCheck payloads = new PayloadCheck(doubts);
     private volatile ApplicationContext context;
+    private volatile boolean hasJtaManager;
     private volatile Unlocked unlocked = Unlocked.WARN;
     private volatile SingletonSupplier<Function<Object, String>> json = SingletonSupplier.of(() -> Payload::writeJson);
 
@@ -80,6 +81,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     @Override
     public void afterSingletonsInstantiated() {
         json.obtain();
+        hasJtaManager = context != null && context.getBeanNamesForType(JtaTransactionManager.class, false, false).length > 0;
         if (HAS_LISTENERS && context != null) {
             OutboxCommits.watch(context);
         }
@@ -166,8 +168,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     /** The connection has only joined another manager's synchronization, and its pool has no auto-commit. */
     private boolean lacksManager() {
         if (!(TransactionSynchronizationManager.getResource(dataSource) instanceof ConnectionHolder holder)
-                || !holder.isSynchronizedWithTransaction()
-                || context != null && context.getBeanNamesForType(JtaTransactionManager.class).length > 0) {
+                || !holder.isSynchronizedWithTransaction() || hasJtaManager) {
             return false;
         }
         try { // the holder does not reveal whether it has a transaction, and joining one changes nothing
