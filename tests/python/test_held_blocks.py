@@ -227,17 +227,18 @@ def test_a_connection_after_the_block_needs_no_second_one_of_the_pool(participan
 
 
 @pytest.mark.parametrize("kind", ALIASES)
-def test_the_connection_of_a_step_sees_the_block(participant):
+@pytest.mark.parametrize("alias, reads, status", [("bank", True, 200), ("default", True, 200), ("default", False, 409)])
+def test_a_step_commits_the_block_if_it_needs_its_database(participant, alias, reads, status):
     async def plan(participant, handle, open_block):
         await do_work(participant, handle, open_block)
         run(read_in_step())
-        return 200, {}
+        return status, {}
 
     async def read_in_step():
-        with _django.suspend_transactions("bank"):
-            participant.seen = DjangoAccount.objects.using("bank").get(id=participant.account).balance
+        with _django.suspend_transactions(alias):
+            assert not reads or DjangoAccount.objects.using("bank").get(id=participant.account).balance == 110
 
-    assert (participant.call(plan), participant.seen) == (200, 110)
+    assert (participant.call(plan), participant.read_stored()) == (status, 110 if reads else 100)
 
 
 @pytest.mark.parametrize("kind", ALIASES)

@@ -69,7 +69,7 @@ def respond_in_turn(service, *responses):
 
 
 @for_services("fastapi-psycopg")
-@pytest.mark.parametrize("path, report", [("/hook", "logged"), ("/credit/", "")])
+@pytest.mark.parametrize("path, report", [("/receipt/credit", "logged"), ("/credit/", "")])
 def test_a_redirect_that_drops_a_write_is_reported(caller, service, caplog, path, report):
     respond_in_turn(service, service.respond(307, Location=path))
     with expect_report(report, "which rolls that back", caplog), pytest.raises(assent.Error), caller.debit():

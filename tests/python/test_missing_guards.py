@@ -138,6 +138,23 @@ def test_a_success_before_the_guard(caplog, op, status, report):
         assert app.test_client().post("/", headers=make_request(op, "order").headers).status_code == status
 
 
+@pytest.mark.parametrize("way, report", [("message", "logged"), ("transaction", "logged"), ("xid", "")])
+def test_a_repetition_that_begins_work_after_its_block(assent_client, connection, caplog, way, report):
+    def debit(request):
+        status = get_status(UNSIGNED, connection, request)
+        if way == "transaction":
+            with assent_client.transaction():
+                pass
+        else:
+            assent_client.message([assent.Step("")], xid="credit" if way == "xid" else None)
+        return "", status
+
+    (app := flask.Flask(__name__)).post("/")(assent.flask.participant(debit))
+    for expected in "", report:
+        with expect_report(expected, "may be done twice", caplog):
+            assert app.test_client().post("/", headers=make_request("action", "order").headers).status_code == 200
+
+
 def test_a_cache_within_the_handler(connection, caplog):
     def debit(request):
         if request.body not in cache:

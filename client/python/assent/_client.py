@@ -18,6 +18,7 @@ from ._enclosing import watch_submission
 from ._errors import Error, OutcomeUnknown
 from ._global_block import run_global
 from ._guarded_block import query_outcome, run_guarded
+from ._handler_scope import check_new_xid
 from ._json import decode, encode, name_fields
 from ._local import is_connector, open_local
 from ._requests import begin_new, check_urls, report
@@ -135,6 +136,7 @@ class BaseClient:
 
     async def _submit(self, path: str, xid: str | None, wait: float, **fields: Any) -> State:
         deadline = time.monotonic() + wait
+        check_new_xid(xid)
         # Drawn here, so that OutcomeUnknown can name it.  Increasing xids keep the indexes of guard rows compact.
         xid = xid if xid is not None else f"{time.time_ns() // 1000:014x}{secrets.token_hex(9)}"
         submitted = await self._transport.post(path, xid=xid, wait_ms=limit_wait_ms(wait), **fields)

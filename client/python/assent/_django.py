@@ -11,7 +11,7 @@ from django.db.backends.signals import connection_created
 
 from ._blocking import is_blocking, run
 from ._database import ENDED, NO_ROLLBACK, DiscardOnInterruption
-from ._django_hooks import Usage, blocks, commit_held_blocks, create_server, identify_database, stop_watching
+from ._django_hooks import REPLACED, Usage, blocks, commit_held_blocks, create_server, identify_database, stop_watching
 from ._drivers import wrap_connection
 from ._errors import Error, wrap_hook_errors
 from ._foreign import query
@@ -151,7 +151,7 @@ class DjangoLocal(Local):
         """The rest of the view runs in the transaction, but an error there does not end it."""
         self._atomic._from_testcase = True  # or Django would refuse atomic(durable=True)
         setattr(self._atomic, HELD, True)
-        self._usage.has_statements = False
+        self._usage.has_statements, self.handle.rollback_exc = False, None
         self._usage.held_depth = len(self.handle.savepoint_ids)
 
     def can_end_hold(self) -> bool:
@@ -270,6 +270,7 @@ def suspend_transactions(alias: str) -> Iterator[None]:
                 stack.callback(connections.__setitem__, wrapper.alias, wrapper)
                 copy = connections[wrapper.alias] = stack.enter_context(contextlib.closing(wrapper.copy()))
                 setattr(copy, SUSPENDED, wrapper.connection)
+                setattr(copy, REPLACED, wrapper)
                 if has_tenants(wrapper):
                     copy.set_tenant(wrapper.tenant, wrapper.include_public_schema)
         yield

@@ -39,6 +39,7 @@ from ._savepoints import Effect, Span, find_scope, record_effect
 from ._scope import current, find_watching_scope, warn_once
 
 WATCH = "_assent_watch"
+REPLACED = "_assent_replaced"  # of a connection that a step has got: that of its caller
 ROLLBACK_CHECKS = "_assent_rollback_checks"
 HAS_WRITTEN = "_assent_has_written"  # in the outermost atomic(); absent if that began before this module was imported
 COPY_METHODS = {"copy", "copy_expert", "copy_from"}
@@ -163,9 +164,15 @@ async def commit_held_blocks(wrapper: Any) -> None:
     """Another connection would not see the work of a guarded block that waits for the response."""
     source, handler = identify_database(wrapper), current_handler.get()
     if handler is not None and handler.is_holding(source) and handler.can_hold():
-        owners = (other for other in connections.all() if other in blocks and identify_database(other) == source)
-        if any(blocks[owner].is_autocommit_expected(owner) for owner in owners):  # not within a later atomic()
-            await handler.commit_early(source)
+        for used in connections.all():
+            owner = used if used in blocks else vars(used).get(REPLACED, used)
+            is_held = owner in blocks and blocks[owner].is_autocommit_expected(owner)  # not within a later atomic()
+            if is_held and identify_database(owner) == source:
+                connections[used.alias] = owner  # whose atomic() finds it by its alias
+                try:
+                    await handler.commit_early(source)
+                finally:
+                    connections[used.alias] = used
 
 
 def find_watch(wrapper: Any) -> Watch | None:

@@ -176,6 +176,8 @@ class AsyncGuard(BaseGuard):
             uncommitted[source] = uncommitted.pop(None, self._is_strict)  # it replaces an earlier attempt
             async with block.run(note_commit, self._strict, handler) as verdict:
                 compare_request(call, verdict, request.target)
+                if of_call and verdict in ("DUPLICATE", "EMPTY"):
+                    of_call.has_skipped = True
                 if verdict == "EMPTY" and read_headers(request).get("action") == "SUCCESS":
                     warn_once(NO_ACTION.format(call.branch))
                 elif verdict == "EMPTY" and call.op == "cancel" and HandlerScope.has_unguarded_try:

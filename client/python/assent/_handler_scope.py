@@ -48,6 +48,7 @@ class HandlerScope(Scope):
     is_of_handler = True
     is_open = False  # except in `watch_call()`
     is_repeated = is_try = has_handler = False
+    has_skipped = False  # the guard has found a repeated or empty call
     # One has written without the guard.  Only a guarded cancel shows that this is a mistake.
     has_unguarded_try: ClassVar[bool] = False
 
@@ -110,6 +111,15 @@ class HandlerScope(Scope):
 def get_handler_scope() -> HandlerScope | None:
     scope = current.get()
     return scope if isinstance(scope, HandlerScope) and scope.is_open else None
+
+
+def check_new_xid(xid: object) -> None:
+    """A transaction or message is about to begin.  Without an xid it gets a new one."""
+    if not xid and (scope := get_handler_scope()) is not None and scope.has_skipped:
+        warn_once(
+            "a repeated or empty call begins a transaction or sends a message after its guarded block, so that work "
+            f"may be done twice: derive its xid from the call, send through the outbox in the block, {REMEDY}"
+        )
 
 
 def find_handler_scope(view: View | None) -> HandlerScope | None:

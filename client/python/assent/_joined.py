@@ -43,8 +43,8 @@ Stack = contextlib.AsyncExitStack[bool | None]
 
 REFUSAL_CHARACTERS_MAX = 500
 REDIRECTED = (
-    "the joined request {} has written and responds with {}, which rolls that back, but its caller may commit after "
-    "following the redirect: respond with 303"
+    "the joined request {} has written and responds with 307, which rolls that back, but its caller may commit "
+    "after following the redirect: respond with 303, unless the target repeats that work"
 )
 FOUND = (
     "a joined request has written and then responds with 302, which may also lead to a login or an error page: respond "
@@ -173,10 +173,10 @@ class JoinedRequest:
         assert self.tx is not None
         is_success = 200 <= status < 300 or status == NOT_MODIFIED
         if not is_success and not self._has_redirected_after_work(status, location):
-            path = unquote(urlsplit(location).path).rstrip("/")
-            is_same = path.endswith(unquote(self._request.target.partition("?")[0]).rstrip("/"))
-            if status in (301, 307, 308) and not is_same and has_work(self.tx._scope):
-                warn_once(REDIRECTED.format(route, status))
+            if status == 307 and has_work(self.tx._scope):  # the default of Starlette, whereas 308 is a move
+                paths = {unquote(target.partition("?")[0]).rstrip("/") for target in list_targets(self._request)}
+                if unquote(urlsplit(location).path).rstrip("/") not in paths:
+                    warn_once(REDIRECTED.format(route))
             await self.roll_back(UnsuccessfulResponse())
             return
         for _, resource, local in self.tx._members:

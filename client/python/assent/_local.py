@@ -273,14 +273,14 @@ class Local:
             await self.database.mark()
 
     async def verify_open(self) -> bool:
-        """Fail after a caught error that would roll back PostgreSQL's commit.  False: earlier work has been undone."""
+        """Fail after a caught error that would roll back PostgreSQL's commit.  False: earlier work may be undone."""
         database = self.database
         try:
             await database.execute(database.UNMARK if "mysql" in database.KINDS else "select 1")
         except Exception as error:
             if read_error_code(error) != NO_SAVEPOINT:
                 raise Error("CONFLICT", ENDED) from error
-            return database.may_have_committed
+            return database.may_have_committed and not database.is_rollback_only
         return not database.is_rollback_only
 
     def record_writes(self, effects: list[Effect]) -> None:

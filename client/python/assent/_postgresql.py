@@ -167,6 +167,13 @@ class Psycopg(PostgreSql):
         if self.is_fenced:  # psycopg now refuses commit() and rollback(); otherwise the first statement begins
             await resolve(self.connection.tpc_begin(self.prepared_id or "assent"))
 
+    def _has_plain_commit(self) -> bool:
+        """Whether `commit()` would only send that statement.  In an open `transaction()` it fails."""
+        import psycopg
+
+        is_own = type(self.connection).commit is psycopg.AsyncConnection.commit
+        return is_own and not getattr(self.connection, "_num_transactions", 0)
+
     async def _forget_branch(self) -> None:
         """Roll back, and end the driver's record of a fenced transaction."""
         await resolve(self.connection.tpc_rollback())
@@ -187,7 +194,7 @@ class Psycopg(PostgreSql):
             await self._forget_branch()
         elif verb == "commit" and self.has_failed():
             raise Error("CONFLICT", ENDED)
-        elif verb == "commit" and self.is_async and not getattr(self.connection, "_num_transactions", 0):
+        elif verb == "commit" and self.is_async and self._has_plain_commit():
             await self.execute(f"{UNLESS_FAILED}commit")  # the statement of another task may precede it
         else:
             await resolve(getattr(self.connection, verb)())

@@ -7,6 +7,7 @@ from typing import Any
 from . import _json
 from ._blocking import shield
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown
+from ._handler_scope import check_new_xid
 from ._scope import (
     log,
 )
@@ -35,6 +36,7 @@ def check_urls(fields: Mapping[str, Any], **urls: object) -> None:
 
 
 async def begin_new(transport: Transport, path: str, **fields: Any) -> dict[str, Any]:
+    check_new_xid(fields.get("xid"))
     try:
         begun = await post_undecided(transport, path, **fields)
     except Error as refusal:

@@ -73,6 +73,10 @@ OTHER_SCHEMA = (
     "a callback of the step {} begins in another schema than the step did, and may change another tenant's rows: list "
     "the variable that chooses the schema as context"
 )
+ENDED_EARLY = (
+    "the step {} commits after a rollback or deadlock has undone its earlier work, or a statement has committed that: "
+    "let errors pass, and run DDL before the step"
+)
 STALE_ATTEMPTS = 3
 BODY_BYTES_MAX = 8 << 20
 UNREGISTERED = Call(xid="", branch="", op="try")
@@ -503,7 +507,7 @@ class Steps:
                     raise Error("CONFLICT", block.failure)
                 check_losses(block)
                 if not await local.verify_open():
-                    warn_once(f"the step {declaration.name} commits after a rollback or deadlock has undone its work")
+                    warn_once(ENDED_EARLY.format(declaration.name))
         record_commit()
         if (handler := get_handler_scope()) is not None and handler.is_repeated:  # this step has no guard row
             warn_once(handler.REPEATED.format(name))
