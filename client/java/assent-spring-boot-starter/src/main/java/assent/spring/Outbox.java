@@ -54,6 +54,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     private final DoubtPolicy doubts = new DoubtPolicy(LOG);
     private final PayloadCheck payloads = new PayloadCheck(doubts);
     private volatile ApplicationContext context;
+    /** Of another vendor, which enlists connections by itself. */
     private volatile boolean hasJtaManager;
     private volatile Unlocked unlocked = Unlocked.WARN;
     private volatile SingletonSupplier<Function<Object, String>> json = SingletonSupplier.of(() -> Payload::writeJson);
@@ -81,7 +82,8 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     @Override
     public void afterSingletonsInstantiated() {
         json.obtain();
-        hasJtaManager = context != null && context.getBeanNamesForType(JtaTransactionManager.class, false, false).length > 0;
+        hasJtaManager = context != null && context.getBeanNamesForType(JtaTransactionManager.class, false, false).length
+                > context.getBeanNamesForType(AssentTransactionManager.class, false, false).length;
         if (HAS_LISTENERS && context != null) {
             OutboxCommits.watch(context);
         }
