@@ -15,20 +15,24 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 
 /** Remembers how the application has entered the guard for recent calls. A true repetition enters it in the same way. */
 final class CallSites {
     private static final System.Logger LOG = System.getLogger("assent.client");
     private static final int CALLS_MAX = 4096;
+    private static final int STRIPES = 64;
     private static final int METHODS_MAX = 8;
     private static final Pattern PROXIES = Pattern.compile("assent\\.client\\.|java\\.|jdk\\.|kotlin\\."
             + "|org\\.springframework\\.(?:aop|cglib|jdbc|transaction)\\.");
     private static final Pattern DISPATCHERS = Pattern.compile("assent\\.(?:jta|spring)\\.|jakarta\\.|com\\.rabbitmq\\."
             + "|io\\.grpc\\.|org\\.(?:apache|glassfish|junit|quartz|springframework)\\.");
     private static final Set<String> WARNED = ConcurrentHashMap.newKeySet();
-    private static final Map<List<String>, First> FIRSTS = createBoundedMap();
+    /** Every call passes here. With one lock, a thread that loses its core would stop all others. */
+    private static final List<Map<List<String>, First>> FIRSTS =
+            Stream.generate(() -> CallSites.<First>createBoundedMap(CALLS_MAX / STRIPES)).limit(STRIPES).toList();
     /** By a message's id and a site. */
-    private static final Map<List<String>, Call> DELIVERIES = createBoundedMap();
+    private static final Map<List<String>, Call> DELIVERIES = createBoundedMap(CALLS_MAX);
 
     /** A call has several sites if it has work in several databases. {@code id} is the very object that was passed. */
     private record First(Set<String> sites, String id, int valuesHash) {
@@ -37,11 +41,11 @@ final class CallSites {
     private CallSites() {
     }
 
-    private static <T> Map<List<String>, T> createBoundedMap() {
+    private static <T> Map<List<String>, T> createBoundedMap(int limit) {
         return new LinkedHashMap<>() {
             @Override
             protected boolean removeEldestEntry(Map.Entry<List<String>, T> eldest) {
-                return size() > CALLS_MAX;
+                return size() > limit;
             }
         };
     }
@@ -143,13 +147,21 @@ final class CallSites {
     }
 
     /** Describes a repetition that seems to be other work, and otherwise returns null. */
-    private static synchronized String compare(Call call, Verdict verdict, String site, int valuesHash) {
+    private static String compare(Call call, Verdict verdict, String site, int valuesHash) {
         List<String> key = List.of(call.namespace(), call.xid(), call.incarnation(), call.branch(), call.op());
-        First first = FIRSTS.get(key);
+        Map<List<String>, First> firsts = FIRSTS.get(Math.floorMod(key.hashCode(), STRIPES));
+        synchronized (firsts) {
+            return compare(firsts, key, call, verdict, site, valuesHash);
+        }
+    }
+
+    private static String compare(Map<List<String>, First> firsts, List<String> key, Call call, Verdict verdict, String site,
+            int valuesHash) {
+        First first = firsts.get(key);
         if (verdict == Verdict.RUN) {
             Set<String> sites = first == null ? new HashSet<>(2) : first.sites;
             sites.add(site);
-            FIRSTS.put(key, new First(sites, call.xid(), valuesHash));
+            firsts.put(key, new First(sites, call.xid(), valuesHash));
         }
         if (verdict != Verdict.DUPLICATE || first == null) {
             return null;

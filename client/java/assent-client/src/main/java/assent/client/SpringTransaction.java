@@ -34,8 +34,13 @@ final class SpringTransaction {
     private static final AtomicBoolean WARNED_OF_SUBMISSION = new AtomicBoolean();
     private static final AtomicBoolean WARNED_OF_DIALECT = new AtomicBoolean();
     private static final AtomicBoolean WARNED_OF_DISCARD = new AtomicBoolean();
-    private static final List<String> LIBRARIES =
-            List.of("assent.spring.", "assent.client.", "org.springframework.jdbc.", "org.springframework.orm.", "org.mybatis.");
+    private static final ClassValue<Boolean> IS_CALLBACK = new ClassValue<>() {
+        @Override
+        protected Boolean computeValue(Class<?> type) {
+            return !type.getName().matches(
+                    "(?:assent\\.(?:client|spring)|org\\.springframework\\.(?:jdbc|orm)|org\\.mybatis)\\..*");
+        }
+    };
     private static final String ROLLBACK_ONLY = "the guard's transaction is marked as rollback-only, as after a caught "
             + "exception of a @Transactional method";
     /** The guard's result is a statement about what has been committed, so it cannot wait for an enclosing transaction. */
@@ -130,8 +135,7 @@ final class SpringTransaction {
     /** Those that run code of the application. */
     private static long countCallbacks() {
         return !TransactionSynchronizationManager.isSynchronizationActive() ? 0 : TransactionSynchronizationManager
-                .getSynchronizations().stream().map(each -> each.getClass().getName())
-                .filter(name -> LIBRARIES.stream().noneMatch(name::startsWith)).count();
+                .getSynchronizations().stream().filter(each -> IS_CALLBACK.get(each.getClass())).count();
     }
 
     /** Returns false if no callback would precede the step, or no manager commits the connection. */

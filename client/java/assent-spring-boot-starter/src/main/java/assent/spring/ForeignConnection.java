@@ -32,6 +32,7 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
     private final boolean outside;
     private final RouteCheck routeCheck;
     private boolean hasUncommittedWrite;
+    private boolean hasFailed;
 
     private ForeignConnection(Connection target, ForeignPools pools, String name, boolean outside) {
         this.target = target;
@@ -54,9 +55,14 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
     /** The application may cast it to an interface of the driver. */
     private static Object createProxy(Object target, Class<?> type, InvocationHandler handler) {
         ClassLoader loader = ForeignConnection.class.getClassLoader();
-        return Proxy.newProxyInstance(loader, INTERFACES.computeIfAbsent(List.of(target.getClass(), type), same -> Stream.concat(
-                Stream.of(type), ClassUtils.getAllInterfacesForClassAsSet(target.getClass(), loader).stream()
-                        .filter(each -> Modifier.isPublic(each.getModifiers()))).distinct().toArray(Class<?>[]::new)), handler);
+        List<Class<?>> key = List.of(target.getClass(), type);
+        Class<?>[] interfaces = INTERFACES.get(key); // computeIfAbsent() may take a lock even if it finds the key
+        if (interfaces == null) {
+            interfaces = Stream.concat(Stream.of(type), ClassUtils.getAllInterfacesForClassAsSet(target.getClass(), loader)
+                    .stream().filter(each -> Modifier.isPublic(each.getModifiers()))).distinct().toArray(Class<?>[]::new);
+            INTERFACES.put(key, interfaces);
+        }
+        return Proxy.newProxyInstance(loader, interfaces, handler);
     }
 
     @Override
@@ -70,7 +76,7 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         if (call.equals("prepareStatement")) {
             args[0] = LatestReads.addLock(target, (String) args[0]);
         }
-        if (call.equals("commit") && !outside && TransactionSynchronizationManager.isSynchronizationActive()) {
+        if (call.equals("commit") && hasFailed && !outside && TransactionSynchronizationManager.isSynchronizationActive()) {
             LocalScope.find().checkCommit(target);
         }
         Object result = Jdbc.forward(target, method, args);
@@ -126,7 +132,12 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         pools.unguardedWrites().guardedWork().noteConnection(outside ? null : this);
         Execution checked = () -> watch.execute(outside && pools.isInScope() ? this : null, pools.workerWrites(), null, method,
                 sql, () -> Jdbc.forward(statement, method, args));
-        return scope == null ? checked.run() : scope.runOwnStatement(statement, target, sql, checked);
+        try {
+            return scope == null ? checked.run() : scope.runOwnStatement(statement, target, sql, checked);
+        } catch (SQLException e) {
+            hasFailed = true;
+            throw e;
+        }
     }
 
     @Override

@@ -58,6 +58,7 @@ final class GuardedWork {
     /** The work of one transaction, which may have entered the guard for a whole batch. */
     private final class Work implements TransactionSynchronization, WriteRule {
         private final ThreadState thread = threads.get();
+        private final LocalScope scope = LocalScope.find();
         private final MissedIncrements increments = new MissedIncrements();
         private final BatchWrites batch = new BatchWrites();
         private final Set<Object> unlockedLoads = HAS_ENTITIES ? lostUpdates.beginEffect() : null;
@@ -133,8 +134,8 @@ final class GuardedWork {
                         + "its guard row after a checked exception, so a repetition skips the work that is missing. Add "
                         + "rollbackFor or noRollbackFor to its @Transactional");
             }
-            LocalScope.find().checkErrors(doubts, "the guarded work of " + method);
-            LocalScope.find().savepoints.checkCommit(doubts, method);
+            scope.checkErrors(doubts, "the guarded work of " + method);
+            scope.savepoints.checkCommit(doubts, method);
             if (HAS_ENTITIES) {
                 lostUpdates.checkUnits();
             }
@@ -170,7 +171,7 @@ final class GuardedWork {
         /** It also precedes a rollback. */
         @Override
         public void beforeCompletion() {
-            LocalScope.find().checkMarker(doubts, "the guarded work of " + method);
+            scope.checkMarker(doubts, "the guarded work of " + method);
         }
 
         @Override
@@ -272,7 +273,7 @@ final class GuardedWork {
         if (entry.runs() && hasEnd && (thread.open == null || !thread.open.isCurrent())) {
             thread.open = new Work(entry, isWatched && entry.call().op().matches("action|try"));
             TransactionSynchronizationManager.registerSynchronization(thread.open);
-            LocalScope.find().watchCommit(doubts, "the guarded work of " + thread.open.method, entry.isEffect());
+            thread.open.scope.watchCommit(doubts, "the guarded work of " + thread.open.method, entry.isEffect());
         } else if (entry.runs() && hasEnd) {
             thread.open.call = entry.call();
             thread.open.batch.noteNextMessage(GuardedWork::hasChangedEntities);
