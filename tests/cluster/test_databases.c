@@ -548,13 +548,7 @@ static int start(void **state)
     struct cluster_node *leader = cluster_leader(&c);
     assert_non_null(leader);
     c.flags = plain;
-    for (uint32_t i = 0; i < c.n; i++) {
-        if (&c.nodes[i] == leader)
-            continue;
-        assert_int_equal(cluster_stop(&c.nodes[i]), 0);
-        cluster_start(&c, &c.nodes[i]);
-        cluster_tick(&c);
-    }
+    cluster_restart_followers(&c, leader);
     assert_ptr_equal(cluster_leader(&c), leader);
     return 0;
 }

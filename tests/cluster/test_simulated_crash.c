@@ -54,13 +54,7 @@ static void a_crash_after_the_answer_repeats_the_call(void **state)
     struct cluster_node *leader = cluster_leader(&c);
     assert_non_null(leader);
     c.flags = NULL; /* the others are to live */
-    for (uint32_t i = 0; i < c.n; i++) {
-        if (&c.nodes[i] == leader)
-            continue;
-        assert_int_equal(cluster_stop(&c.nodes[i]), 0);
-        cluster_start(&c, &c.nodes[i]);
-        cluster_tick(&c); /* it has come back, or the other one could not be stopped */
-    }
+    cluster_restart_followers(&c, leader);
     assert_ptr_equal(cluster_leader(&c), leader);
 
     char url[100];

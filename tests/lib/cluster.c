@@ -436,6 +436,18 @@ bool cluster_agrees(struct cluster *c)
     return false;
 }
 
+void cluster_restart_followers(struct cluster *c, const struct cluster_node *leader)
+{
+    for (uint32_t i = 0; i < c->n; i++) {
+        if (&c->nodes[i] == leader)
+            continue;
+        assert_int_equal(cluster_stop(&c->nodes[i]), 0);
+        cluster_start(c, &c->nodes[i]);
+        cluster_tick(c); /* the other follower suffices for it, but this one must then fetch it */
+        assert_true(cluster_agrees(c));
+    }
+}
+
 bool cluster_log_has(const struct cluster_node *node, const char *text)
 {
     char line[4096];

@@ -65,6 +65,8 @@ int cluster_stop(struct cluster_node *node);
  * after PATIENCE_MS. */
 int cluster_wait_exit(struct cluster_node *node);
 void cluster_wipe(struct cluster_node *node);
+/* Restart the others with the current flags, one at a time, so that the leader keeps its quorum. */
+void cluster_restart_followers(struct cluster *c, const struct cluster_node *leader);
 
 /* The running node that leads and says so itself; NULL after PATIENCE_MS. */
 struct cluster_node *cluster_leader(struct cluster *c);
