@@ -1,5 +1,6 @@
 """What a handler does between the end of its guarded block and its response, for which the commit waits."""
 import asyncio
+import concurrent.futures
 import contextlib
 import os
 import secrets
@@ -110,14 +111,19 @@ def test_ongoing_within_a_block_on_an_open_connection_is_reported(sqlite, caplog
         fastapi.testclient.TestClient(app).post("/", headers=make_request("action", secrets.token_hex(8), "5").headers)
 
 
+async def take_connection(participant, handle):
+    if participant.handle == "session":
+        return await resolve(handle.connection())
+    return django.db.connections["bank"].connection if participant.handle == "alias" else participant.connection
+
+
 @pytest.mark.parametrize("kind", SESSIONS + ALIASES)
 @pytest.mark.parametrize("ending", ["rollback", "error"])
 def test_a_connection_that_is_kept_from_the_block_cannot_end_it_unnoticed(participant, ending):
     async def plan(participant, handle, open_block):
         async with open_block():
             await participant.add(handle, 10)
-            is_alias = participant.handle == "alias"
-            kept = django.db.connections["bank"].connection if is_alias else await resolve(handle.connection())
+            is_alias, kept = participant.handle == "alias", await take_connection(participant, handle)
         if ending == "rollback":
             await resolve(kept.rollback())
         else:
@@ -129,15 +135,49 @@ def test_a_connection_that_is_kept_from_the_block_cannot_end_it_unnoticed(partic
     assert (participant.call(plan), participant.read_stored()) == ((200, 110) if is_kept else (500, 100))
 
 
-@pytest.mark.parametrize("kind", [kind for kind in KINDS if "owned" in kind])
+@pytest.mark.parametrize("kind", [kind for kind in KINDS if "driver" not in kind])
+@pytest.mark.parametrize("writes_again", [False, True])
 @pytest.mark.parametrize("ending, statuses, balance", [("commit", [500, 500], 110), ("rollback", [409, 409], 100)])
-def test_a_refusal_after_the_handler_has_ended_the_transaction(participant, ending, statuses, balance):
+def test_a_refusal_after_the_handler_has_ended_the_transaction(participant, writes_again, ending, statuses, balance):
     async def plan(participant, handle, open_block):
-        await do_work(participant, handle, open_block)
-        await resolve(getattr(participant.connection, ending)())
+        async with open_block():
+            await participant.add(handle, 10)
+            kept = await take_connection(participant, handle)
+        await resolve(getattr(kept, ending)())
+        if writes_again:
+            execute = kept.exec_driver_sql if participant.handle == "session" else (await resolve(kept.cursor())).execute
+            await resolve(execute(f"update account set balance = balance where id = '{participant.account}'"))
         return 409, {}
 
     assert ([participant.call(plan), participant.call(plan)], participant.read_stored()) == (statuses, balance)
+
+
+@pytest.mark.parametrize("kind", [kind for kind in KINDS if "owned" in kind or "alias" in kind])
+def test_the_commit_of_a_repetition_is_not_taken_for_that_of_a_refusal(participant, monkeypatch):
+    async def repeat_first(block):
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            pool.submit(repeat, make_request("action", participant.account, "5")).result()
+        await check_rollback(block)
+
+    def repeat(request):
+        with contextlib.closing(participant.server.connect()) as connection, UNSIGNED.enter(connection, request):
+            connection.cursor().execute(f"update account set balance = balance + 10 where id = '{participant.account}'")
+
+    check_rollback = _guarded_block.GuardedBlock._check_rollback
+    monkeypatch.setattr(_guarded_block.GuardedBlock, "_check_rollback", repeat_first)
+
+    async def plan(participant, handle, open_block):
+        await do_work(participant, handle, open_block)
+        return 409, {}
+
+    assert ([participant.call(plan), participant.call(do_work)], participant.read_stored()) == ([409, 200], 110)
+
+
+def test_a_refusal_on_a_closed_connection_is_reported(sqlite, caplog):
+    request = make_request("action", secrets.token_hex(8), "5")
+    with expect_report("logged", "closed its connection and then refused", caplog), pytest.raises(assent.Refused):
+        with UNSIGNED.enter(connection := sqlite.connect(), request), contextlib.closing(connection):
+            raise assent.Refused("no")
 
 
 @pytest.mark.parametrize("kind", [kind for kind in KINDS if "owned" in kind])

@@ -437,6 +437,15 @@ def test_a_shared_snapshot_and_an_early_unlock_are_logged(caller, service, caplo
             caller.http.post("/hook")
 
 
+@for_services("fastapi-psycopg")
+def test_a_tried_lock_that_an_earlier_request_may_hold_is_logged(caller, service, caplog):
+    run_locally(service, ["select pg_try_advisory_xact_lock(1)", "insert into account values (md5(random()::text), 0)"])
+    for count, report in (1, ""), (2, "logged"):
+        with expect_report(report, "tries a lock", caplog), caller.client.transaction(wait=90):
+            for _ in range(count):
+                caller.http.post("/hook")
+
+
 @for_services(*test_propagation.KINDS)
 def test_a_request_that_writes_is_one_local_transaction(caller, service, settings, no_atomic_requests, caplog):
     read, update = READ.format(caller.account), UPDATE.format(caller.account)

@@ -292,6 +292,34 @@ def test_a_later_deployment_gets_no_wrong_value(function, stored, expected):
         assert declaration.load_arguments("cancel", stored, True) == expected
 
 
+@pytest.mark.parametrize("make", [enum.Enum, enum.Flag, collections.namedtuple])
+@pytest.mark.parametrize("later, is_refused", [("debit credit", False), ("take credit", False), ("credit debit", True)])
+@pytest.mark.parametrize("name", ["entries", "result"])
+def test_a_deployment_that_reorders_a_type_gets_no_wrong_value(sqlite, monkeypatch, make, later, is_refused, name):
+    def book(connection, entries):
+        connection.execute("insert into account values ('a', 0)")
+        return entries
+
+    def undo_entries(connection, entries):
+        connection.execute("delete from account")
+
+    def undo_result(connection, result):
+        connection.execute("delete from account")
+
+    def load_in_later_release(*arguments):
+        with monkeypatch.context() as patch:
+            patch.setitem(declaration.callbacks["cancel"].types, name, set[make("Side", later)])
+            return load(*arguments)
+
+    old, callback = make("Side", "debit credit"), undo_entries if name == "entries" else undo_result
+    callback.__annotations__[name] = set[old]
+    step = assent.Steps(sqlite.connect).saga_step(compensate=callback)(book)
+    declaration, load = step._assent_step, step._assent_step.load_arguments
+    declaration.load_arguments, side = load_in_later_release, old(5, 0) if make is collections.namedtuple else old.debit
+    with pytest.raises(assent.Error, match="credit in the place of debit") if is_refused else contextlib.nullcontext():
+        assent.testing.check_steps(lambda: step({side}), lambda: sqlite.run("select id from account"))
+
+
 @pytest.mark.parametrize("kind, is_logged", [
     (int, True), (bool, True), (list[int], True), ("Unknown", True), (None, False), (int | None, False), (typing.Any, False),
     (typing.TypeVar("T"), False), ("Unknown | None", False), (inspect.Signature.empty, False)])

@@ -284,7 +284,9 @@ class Declaration:
     def store_result(self, result: object) -> Any:
         return self.store_value("its result", result, self._list_types(RESULT))
 
-    def load_arguments(self, op: str, stored: Mapping[str, Any], is_committed: bool) -> dict[str, Any]:
+    def load_arguments(
+        self, op: str, stored: Mapping[str, Any], is_committed: bool, names: Mapping[str, str] | None = None
+    ) -> dict[str, Any]:
         """`stored` has the arguments, and the result if it is known.  An earlier deployment may have written it."""
         callback, loaded = self.callbacks[op], dict[str, Any]()
         removed = stored.keys() - self.function.parameters.keys() - {RESULT}
@@ -296,6 +298,7 @@ class Declaration:
             elif name in stored:
                 try:
                     loaded[name] = _values.load(stored[name], self._find_type(callback, name))
+                    _values.check_names(loaded[name], names or {})
                 except _values.Mismatch as mismatch:
                     raise Error("INVALID", f"{callback.name} cannot take the stored {name}: {mismatch}") from mismatch
             elif parameter.default is EMPTY:

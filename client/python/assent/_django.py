@@ -21,7 +21,6 @@ from ._scope import current, install_hooks, log, outside, warn_once
 
 HELD = "_assent_held"
 OWN_PACKAGES = "", "django", __package__
-SUSPENDED = "_assent_suspended"  # of a step's own connection: the driver's connection of its caller
 TENANT = "tenantSchema"  # in a step's payload
 OTHER_PATH = (
     "a step within a transaction has a new connection, which lacks its caller's search_path and may change another "
@@ -64,9 +63,9 @@ class DjangoLocal(Local):
         wrapper.cursor().close()  # a backend may set the search path for each cursor
         if has_tenants(wrapper):
             return await super().read_schemas() | {TENANT: wrapper.schema_name}
-        if wrapper.vendor == "postgresql" and (suspended := getattr(wrapper, SUSPENDED, None)) is not None:
+        if wrapper.vendor == "postgresql" and (caller := getattr(wrapper, REPLACED, None)) and caller.connection:
             with contextlib.suppress(wrapper.Database.Error):  # the caller's transaction has failed
-                if query(suspended, "show search_path") != query(wrapper.connection, "show search_path"):
+                if query(caller.connection, "show search_path") != query(wrapper.connection, "show search_path"):
                     warn_once(OTHER_PATH)
         return await super().read_schemas()
 
@@ -269,7 +268,6 @@ def suspend_transactions(alias: str) -> Iterator[None]:
             if ((wrapper is own and is_busy) or wrapper in blocks) and not is_in_test(wrapper):
                 stack.callback(connections.__setitem__, wrapper.alias, wrapper)
                 copy = connections[wrapper.alias] = stack.enter_context(contextlib.closing(wrapper.copy()))
-                setattr(copy, SUSPENDED, wrapper.connection)
                 setattr(copy, REPLACED, wrapper)
                 if has_tenants(wrapper):
                     copy.set_tenant(wrapper.tenant, wrapper.include_public_schema)

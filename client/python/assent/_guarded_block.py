@@ -51,6 +51,10 @@ ENDED_EARLY = (
     "a guarded block has ended its own transaction and then failed.  If it has committed work after a rollback, that "
     "work stays unnoticed: leave both to the block"
 )
+CLOSED_EARLY = (
+    "a guarded action has lost or closed its connection and then refused.  If it has committed work first, that work "
+    "stays unnoticed: close the connection after the block"
+)
 ENDED_LATER = (
     "the transaction of a guarded block waits for the response, and a later rollback or SQL error on its "
     "connection has ended it: do later work on another connection"
@@ -172,6 +176,7 @@ class GuardedBlock:
     is_committed = False
     _may_be_partial = False  # a `return` has left it after a write
     _is_refused = _is_held = False
+    _row_time: object = None  # of the guard row before the rollback of a refusal, if it is known
     is_delivered = False  # its call comes from outside, and is repeated after an exception
 
     def __init__(
@@ -429,12 +434,14 @@ class GuardedBlock:
         if local.has_framework and not local.database.may_have_committed:  # spares a framework's listeners
             return
         if local.source is None and local.database.is_closed() and not local.database.may_have_committed:
-            return  # it may be closed in each repetition
+            warn_once(CLOSED_EARLY)  # it may be closed in each repetition
+            return
         try:
             with shield():
                 async with run_alone(local.handle) as database:
-                    state = await self._rows.find_committed(database)
-                    if state == TRIED and self._is_held and local.database.may_have_committed:  # after the block
+                    state, time = await self._rows.read_version(database)
+                    is_own = self._is_held and local.database.may_have_committed and self._row_time in (None, time)
+                    if state == TRIED and is_own:  # and not that of a repetition, which may have waited for its lock
                         await Rows(database, self._table, self._call).mark_unfinished()
                         state = -TRIED
         except Exception as error:
@@ -477,8 +484,7 @@ class GuardedBlock:
             async with stack:
                 self._is_refused = result == "FAILURE"
                 if result in ("FAILURE", "ERROR") or (result == "ONGOING" and not self._has_written):
-                    database = self._local.database
-                    database.may_have_committed |= database.is_idle() or database.has_continued()
+                    await self._note_own_row()
                     raise UnsuccessfulResponse
                 if result == "ONGOING" and self._may_be_partial:
                     handler.doubt_ongoing()
@@ -488,6 +494,15 @@ class GuardedBlock:
                     await self._check_held_rows()
         if result is None:
             handler.expect_success(functools.partial(self._report_contradiction, handler, True, False))
+
+    async def _note_own_row(self) -> None:
+        """If the rollback leaves this version of the row, the handler has committed.  Not every driver shows that."""
+        database = self._local.database
+        if self._is_refused and self._is_held and self._call.op == "action" and self._local.may_have_ended():
+            database.may_have_committed = True
+            with contextlib.suppress(Exception):  # its transaction has failed, or it is closed
+                state, self._row_time = await self._rows.read_version(database)
+                database.may_have_committed = state != 0
 
     async def _check_held_rows(self) -> None:
         database, cause = self._local.database, None

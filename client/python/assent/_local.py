@@ -25,6 +25,7 @@ from ._handler_scope import get_handler_scope
 from ._late_tasks import watch_connection
 from ._local_settings import LocalSettings
 from ._missed_rows import COMMITTING, MissedRows, check_lastval, note_outside_result
+from ._mysql import ER_SP_DOES_NOT_EXIST
 from ._overwrites import Overwrites
 from ._savepoints import Effect, Markers, find_scope, follow_savepoints, parse_savepoints
 from ._scope import Block, current, is_incidental, warn_once
@@ -32,7 +33,6 @@ from ._sql_text import calls_routine, has_writing_clause, read_start, reads_cata
 from ._unseen_writes import WRITE, TableUsage, check_outside_rows
 
 IN_USE = "another block is using the connection: give each thread or task one of its own, as from a pool"
-NO_SAVEPOINT = 1305
 CLIENT_ERRORS = range(2000, 3000)  # of MariaDB and MySQL
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
 LATE_WRITE = (
@@ -278,7 +278,7 @@ class Local:
         try:
             await database.execute(database.UNMARK if "mysql" in database.KINDS else "select 1")
         except Exception as error:
-            if read_error_code(error) != NO_SAVEPOINT:
+            if read_error_code(error) != ER_SP_DOES_NOT_EXIST:  # also for a savepoint
                 raise Error("CONFLICT", ENDED) from error
             return database.may_have_committed and not database.is_rollback_only
         return not database.is_rollback_only

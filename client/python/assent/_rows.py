@@ -162,11 +162,11 @@ class Rows:
         found = await self._select(self._call.xid if self._is_shared else self._key)
         return found is not None and found[0] == self._state
 
-    async def find_committed(self, database: Database) -> int:
-        """In a later transaction: the state of the row that `enter()` has written, or 0."""
-        sql = f"select state from {self._table} where xid = ? and branch = ?"
+    async def read_version(self, database: Database) -> tuple[int, object]:
+        """Without a lock: the state of the row that `enter()` has written, or 0, and the time of its last change."""
+        sql = f"select state, update_time from {self._table} where xid = ? and branch = ?"
         row = await database.execute(sql, self._call.xid if self._is_shared else self._key, self._call.branch)
-        return 0 if row is None else int(row[0])
+        return (0, None) if row is None else (int(row[0]), row[1])
 
     def describe_unfinished(self, state: int) -> Error:
         return Error(

@@ -17,7 +17,7 @@ class Sqlite(Database):
         "update_time text not null default current_timestamp, primary key (xid, branch))"
     )
     FOR_UPDATE = ""  # the transaction holds the write lock from its start
-    NOW = "current_timestamp"
+    NOW = "strftime('%Y-%m-%d %H:%M:%f', 'now')"
 
     async def _fetch(self, sql: str, *values: str | int) -> list[Row]:
         with contextlib.closing(self.connection.cursor()) as cursor:

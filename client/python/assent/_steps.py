@@ -17,6 +17,7 @@ import urllib.parse
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
 
+from . import _values
 from ._blocking import BlockingContext, call_application
 from ._call import Call, Request, parse_call, read_headers, verify_signature
 from ._database import GUARD_TABLE, check_table_name
@@ -141,6 +142,7 @@ class Execution:
             "context": steps._store_context(declaration),
             **store_locale(declaration.database),
             **store_rounding(),
+            **_values.store_names(list(arguments.values())),
         }
         self._arguments = arguments
         self.kept: dict[str, Any] | None = None  # the result, in an object, because null would mean none
@@ -429,7 +431,7 @@ class Steps:
                 warn_once(change)
             await record_tables(declaration, step_scope.step or UNREGISTERED, work.local, self._table)
             if declaration.keeps_result:
-                execution.kept = {"value": declaration.store_result(work.result)}
+                execution.kept = {"value": declaration.store_result(work.result), **_values.store_names(work.result)}
             await watches.aclose()  # after the flush
             await tx._finish_step(execution)
             step_scope.runs_hooks = True
@@ -526,6 +528,7 @@ class Steps:
             payload, kept = (body["payload"], body["result"]) if "resultKind" in body else (body, None)
             stored, context = dict(payload["arguments"]), dict(payload.get("context", {}))
             stored |= {RESULT: kept["value"]} if kept is not None else {}
+            names = {**payload.get(_values.NAMES, {}), **(kept or {}).get(_values.NAMES, {})}
         except (ValueError, LookupError, TypeError) as error:
             raise Error("INVALID", f"the payload is not that of a call of the step {declaration.name}") from error
         if payload.get("confirms") is ("confirm" not in declaration.callbacks):
@@ -550,7 +553,7 @@ class Steps:
                     warn_once(OTHER_SCHEMA.format(declaration.name))
                 if declaration.runs_callback(work.verdict):
                     await overwrites.lock_rows(work.local)
-                    await invoke(declaration, call.op, work, stored)
+                    await invoke(declaration, call.op, work, stored, names)
                     work.function = declaration.callbacks[call.op]
         if work.verdict == "RUN":
             check_missed_rows(declaration, call.op, work.local)
@@ -649,9 +652,11 @@ def bind_arguments(declaration: Declaration, args: Sequence[Any], options: Mappi
     return bound.arguments
 
 
-async def invoke(declaration: Declaration, op: str, work: Work, stored: Mapping[str, Any]) -> None:
+async def invoke(
+    declaration: Declaration, op: str, work: Work, stored: Mapping[str, Any], names: Mapping[str, str] | None = None
+) -> None:
     callback = declaration.callbacks[op]
     call = functools.partial(
-        callback.call, *work.handles, **declaration.load_arguments(op, stored, work.verdict == "RUN")
+        callback.call, *work.handles, **declaration.load_arguments(op, stored, work.verdict == "RUN", names)
     )
     declaration.check_outcome(callback, await call() if callback.is_async else call_application(call))

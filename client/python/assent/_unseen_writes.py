@@ -75,6 +75,10 @@ UNLOCKED = (
     "a joined request releases an advisory lock, but its work commits only with the caller: use a lock that ends with "
     "the transaction, such as pg_advisory_xact_lock() or SELECT FOR UPDATE"
 )
+TRIED_LOCK = (
+    "a statement tries a lock that another request of the same transaction may hold until the commit, so it may skip "
+    "its work: do both in one request, or both in steps"
+)
 OVERWRITE = (
     "a joined request overwrites a row of {} at {}, which it has read without a lock while another transaction was "
     "prepared.  A lock of the application ends before that commit: read the row with SELECT FOR UPDATE"
@@ -364,6 +368,8 @@ class TableUsage:
             self._tables.report(UNSEEN.format(f"the database {resource}"))
         elif has_writes(unseen, resource) and is_indirect.get(resource, hash_table(resource, ANY) in unseen):
             self._tables.report(INDIRECT.format(resource), may_refuse=False)
+        if "pg_try_advisory" in text and has_writes(unseen, resource) and self._tables.policy != "allow":
+            warn_once(TRIED_LOCK + DECLARATION)
         is_snapshot_read = self._has_snapshot and text.startswith(("select", "with")) and not LOCKING_READ.search(text)
         for table, was_read in self._stale.copy().items():
             if (is_snapshot_read and table in words) or (was_read and table == overwritten):

@@ -34,6 +34,7 @@ EQUALITIES: tuple[object, ...] = (str.__eq__, list.__eq__, tuple.__eq__)
 FOLD = "fold"
 # The members of a pydantic model that has unset fields.  Their values are stored too, because a default may vary.
 MODEL, UNSET = "assent.model", "assent.unset"
+NAMES = "names"
 
 
 class Mismatch(ValueError):
@@ -81,11 +82,17 @@ def loses_rules(zone: datetime.tzinfo | None) -> bool:
     return True
 
 
-def find_models(value: Any, path: str = "") -> collections.abc.Iterator[tuple[str, Any]]:
-    """The pydantic models within a value, each with its path."""
+def is_model(value: object) -> bool:
+    return hasattr(value, "model_fields_set") and not isinstance(value, type)
+
+
+def walk_parts(value: Any, path: str | None = "") -> collections.abc.Iterator[tuple[str | None, Any]]:
+    """A value and all within it, each with its path.  Plain values are left out, and keys have no path."""
+    if type(value) in PLAIN:
+        return
+    yield path, value
     members: collections.abc.Iterable[tuple[object, object]] = ()
-    if hasattr(value, "model_fields_set") and not isinstance(value, type):
-        yield path, value
+    if is_model(value):
         members = vars(value).items()
     elif isinstance(value, collections.abc.Mapping):
         members = value.items()
@@ -94,7 +101,37 @@ def find_models(value: Any, path: str = "") -> collections.abc.Iterator[tuple[st
     elif dataclasses.is_dataclass(value) and not isinstance(value, type):
         members = list_fields(value).items()
     for key, member in members:
-        yield from find_models(member, f"{path}/{key}")
+        yield from walk_parts(member, None if path is None else f"{path}/{key}")
+    for key in value if isinstance(value, collections.abc.Mapping | set | frozenset) else ():
+        yield from walk_parts(key, None)
+
+
+def find_models(value: Any) -> collections.abc.Iterator[tuple[str, Any]]:
+    return ((path, part) for path, part in walk_parts(value) if path is not None and is_model(part))
+
+
+def walk_numbers(value: Any) -> collections.abc.Iterator[tuple[type, str, str]]:
+    """The numbers that stand for names in its JSON, as in enums and named tuples: the type, a key and the name."""
+    for _, part in walk_parts(value):
+        names: collections.abc.Iterable[tuple[object, Any]] = ()
+        if isinstance(part, enum.Enum):
+            names = ((one.value, one.name) for one in (part if isinstance(part, enum.Flag) else (part,)))
+        elif isinstance(part, tuple):
+            names = enumerate(getattr(part, "_fields", ()))
+        yield from ((type(part), f"{type(part).__name__}.{key}", name) for key, name in names if type(key) is int)
+
+
+def store_names(value: Any) -> dict[str, dict[str, str]]:
+    """The member of a step's payload or result that `check_names()` needs."""
+    names = {key: name for _, key, name in walk_numbers(value)}
+    return {NAMES: names} if names else {}
+
+
+def check_names(loaded: Any, names: collections.abc.Mapping[str, str]) -> None:
+    """Another release may have reordered the members of a type.  To rename one changes nothing."""
+    for kind, key, name in walk_numbers(loaded) if names else ():
+        if (old := names.get(key, name)) != name and getattr(kind, old, own := getattr(kind, name)) is not own:
+            raise Mismatch(f"{kind.__name__} has {name} in the place of {old}: restore the order of its members")
 
 
 def dump_model(value: Any) -> Any:
