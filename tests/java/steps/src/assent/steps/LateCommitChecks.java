@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import assent.jta.AssentPropagation;
 import assent.jta.AssentPropagation.UnseenWritePolicy;
+import assent.jta.internal.Jdbc;
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
 import jakarta.persistence.EntityManagerFactory;
@@ -17,12 +18,19 @@ import java.util.function.IntConsumer;
 import org.apache.ibatis.annotations.Select;
 import org.apache.ibatis.annotations.Update;
 import org.apache.ibatis.session.ExecutorType;
+import org.hibernate.engine.spi.SessionFactoryImplementor;
+import org.hibernate.event.service.spi.EventListenerGroup;
+import org.hibernate.event.spi.EventType;
+import org.hibernate.event.spi.PostCommitUpdateEventListener;
+import org.hibernate.event.spi.PostUpdateEventListener;
 import org.mybatis.spring.SqlSessionFactoryBean;
 import org.mybatis.spring.SqlSessionTemplate;
 import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.core.task.AsyncTaskExecutor;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -51,6 +59,8 @@ record LateCommitChecks(Service s) {
             checkAdvisoryLock();
         }
         checkMonitor();
+        checkOpenMethods();
+        checkPostCommitListeners();
         AssentPropagation propagation = new AssentPropagation(s.jta, List.of(Service.KEY));
         propagation.setUnseenWritePolicy(UnseenWritePolicy.REFUSE);
         try {
@@ -122,6 +132,42 @@ record LateCommitChecks(Service s) {
             assertEquals(false, Service.connect(s.database).queryForObject(attempt, Boolean.class));
         });
         assertEquals(true, Service.connect(s.database).queryForObject(attempt, Boolean.class));
+        Code job = () -> s.call(s, () -> s.run(true, () -> {
+            if (s.jdbc().queryForObject(attempt, Boolean.class)) {
+                s.stock.add(openAccount(s.database), 1, Way.JDBC);
+            }
+        }));
+        assertWarns(s, null, () -> s.run(true, job));
+        assertWarns(s, "tries a lock", () -> s.run(true, () -> List.of(job, job).forEach(Shop::run)));
+    }
+
+    private void checkOpenMethods() {
+        int account = openAccount(s.database);
+        PlatformTransactionManager manager = s.context.getBean(PlatformTransactionManager.class);
+        for (boolean ends : List.of(true, false)) {
+            assertWarns(s, ends ? null : "neither commit() nor rollback()", () -> join(() -> {
+                TransactionStatus status = manager.getTransaction(null);
+                s.stock.add(account, 1, Way.JDBC);
+                if (ends) {
+                    manager.commit(status);
+                }
+            }));
+        }
+    }
+
+    private void checkPostCommitListeners() {
+        int account = openAccount(s.database);
+        EventListenerGroup<PostUpdateEventListener> listeners = s.context.getBean(EntityManagerFactory.class)
+                .unwrap(SessionFactoryImplementor.class).getEventEngine().getListenerRegistry()
+                .getEventListenerGroup(EventType.POST_COMMIT_UPDATE);
+        listeners.appendListener(Jdbc.createProxy(PostCommitUpdateEventListener.class, (self, method, args) -> true));
+        try {
+            assertWarns(s, null, () -> s.stock.add(account, 1, Way.JPA));
+            assertWarns(s, null, () -> join(() -> s.stock.load(account)));
+            assertWarns(s, "post-commit listeners", () -> join(() -> s.stock.add(account, 1, Way.JPA)));
+        } finally {
+            listeners.clearListeners();
+        }
     }
 
     private void checkMonitor() {

@@ -57,7 +57,7 @@ import org.springframework.web.client.RestTemplate;
 /** A service with steps, JPA and Spring Security. The tests run in its process, and pass it code by number. */
 @EnableAutoConfiguration
 @EnableMethodSecurity
-@Import({Shop.Stock.class, Shop.Handler.class, Shop.Fallback.class, StepTester.class})
+@Import({Shop.Stock.class, Shop.Plain.class, Shop.Handler.class, Shop.Fallback.class, StepTester.class})
 class Shop {
     static final ThreadLocal<String> TENANT = new ThreadLocal<>();
     static final ThreadLocal<Object> DECLINED = new ThreadLocal<>();
@@ -240,6 +240,10 @@ class Shop {
             }
         }
 
+        public void runWithin(Code code) {
+            run(code);
+        }
+
         public void addAndFail(int account, long count, Way way) throws IOException {
             add(account, count, way);
             throw new IOException();
@@ -406,6 +410,18 @@ class Shop {
         }
 
         void undoChange(Account account) {
+        }
+    }
+
+    /** It is not {@code @Transactional}. */
+    static class Plain {
+        @SagaStep(compensate = "undoPlain")
+        public void runPlain(int script, int undoScript) {
+            runScript(script);
+        }
+
+        void undoPlain(int script, int undoScript) {
+            runScript(undoScript);
         }
     }
 

@@ -1,6 +1,7 @@
 package assent.jta;
 
 import assent.client.internal.OwnSql;
+import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.StatementWatch;
@@ -160,6 +161,10 @@ final class TableWatch {
                 && MAY_CALL.matcher(sql).find();
         hasLocked |= takesLock;
         checkSnapshot(takesLock, isQuery && !changes);
+        if (takesLock && sql.contains("pg_try_advisory") && !unseen.listHidden(transaction).isEmpty()) {
+            unseen.warn(DoubtfulWork.LOCKS, Refusal.NEVER, "a statement tries a lock at " + resource.name() + " that another "
+                    + "request of its transaction may hold until the commit, so it may skip its work. Do both in one request");
+        }
         if (hasLocked && sql != null) {
             Matcher brief = (session.isPostgresql() ? POSTGRESQL_BRIEF_LOCKS : MYSQL_BRIEF_LOCKS).matcher(sql);
             if (brief.find()) {

@@ -7,6 +7,7 @@ import assent.spring.web.JoinedSynchronizations;
 import assent.spring.web.SpringInternals;
 import jakarta.transaction.NotSupportedException;
 import jakarta.transaction.RollbackException;
+import jakarta.transaction.Synchronization;
 import jakarta.transaction.SystemException;
 import jakarta.transaction.Transaction;
 import jakarta.transaction.UserTransaction;
@@ -41,6 +42,8 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     private static final String LEFT = "the application has committed or suspended the JTA transaction within a transactional "
             + "method, so its work may have stayed, and later statements have committed by themselves. Leave that to Spring, and "
             + "use REQUIRES_NEW or NOT_SUPPORTED";
+    private static final String LEFT_OPEN = "a joined request, step or effect has called getTransaction() and neither commit() "
+            + "nor rollback(), but that work commits with it. End that transaction on every path, or use a TransactionTemplate";
 
     private final transient AssentJta jta;
     private final transient MonitorCheck monitors = new MonitorCheck(MonitorCheck.LIBRARY);
@@ -184,7 +187,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         if (status.hasTransaction() && definition.getPropagationBehavior() != TransactionDefinition.PROPAGATION_SUPPORTS) {
             jta.noteMethod(() -> !status.isNewTransaction() && !status.isCompleted(), determineTimeout(definition));
             if (!status.isNewTransaction() && isOutsideMethods()) {
-                jta.putResource(OUTERMOST_METHOD, status);
+                noteOutermostMethod(status);
                 if (!isGlobalRollbackOnParticipationFailure() && !definition.isReadOnly()) {
                     jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, "without "
                             + "globalRollbackOnParticipationFailure, the writes of a failed method commit with a joined request, "
@@ -204,6 +207,24 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         } else if (BootClasses.HAS_JPA && status.hasTransaction() && status.isNewSynchronization()) {
             joinEntityManagers();
         }
+    }
+
+    private void noteOutermostMethod(TransactionStatus status) {
+        if (jta.getResource(OUTERMOST_METHOD) == null && !jta.getRollbackOnly()) {
+            jta.registerInterposedSynchronization(new Synchronization() {
+                @Override
+                public void beforeCompletion() {
+                    if (!isOutsideMethods() && jta.hasEffects()) {
+                        jta.doubtPolicy().warn(DoubtfulWork.REFUSED_COMMITS, DoubtPolicy.Refusal.NEVER, LEFT_OPEN);
+                    }
+                }
+
+                @Override
+                public void afterCompletion(int outcome) {
+                }
+            });
+        }
+        jta.putResource(OUTERMOST_METHOD, status);
     }
 
     @Override

@@ -2,6 +2,7 @@ package assent.jta.hibernate;
 
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.OpenManagers;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
@@ -28,6 +29,7 @@ import org.hibernate.engine.transaction.jta.platform.internal.StandardJtaPlatfor
 import org.hibernate.engine.transaction.jta.platform.spi.JtaPlatform;
 import org.hibernate.engine.transaction.jta.platform.spi.JtaPlatformResolver;
 import org.hibernate.event.service.spi.EventListenerGroup;
+import org.hibernate.event.service.spi.EventListenerRegistry;
 import org.hibernate.event.spi.EventType;
 import org.hibernate.event.spi.FlushEventListener;
 import org.hibernate.integrator.spi.Integrator;
@@ -47,6 +49,8 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
     private static final String TENANT_PROVIDER = "hibernate.multi_tenant_connection_provider";
     private static final List<String> DATA_SOURCE_SETTINGS = List.of("hibernate.connection.datasource",
             "jakarta.persistence.jtaDataSource", "jakarta.persistence.nonJtaDataSource");
+    private static final List<EventType<?>> POST_COMMIT =
+            List.of(EventType.POST_COMMIT_INSERT, EventType.POST_COMMIT_UPDATE, EventType.POST_COMMIT_DELETE);
 
     @Override
     public void contribute(StandardServiceRegistryBuilder builder) {
@@ -75,6 +79,7 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
                     + ", which does not lead to assent's transaction manager. Remove the setting " + PLATFORM);
         }
         watchClosedSessions(jta, factory.getEventEngine().getListenerRegistry().getEventListenerGroup(EventType.FLUSH));
+        watchPostCommitListeners(jta, factory.getEventEngine().getListenerRegistry());
         jta.addCache(() -> factory.isOpen() && factory.getSessionFactoryOptions().isSecondLevelCacheEnabled()
                 && !Objects.requireNonNullElse(factory.getCache().getCacheRegionNames(), Set.of()).isEmpty());
     }
@@ -92,6 +97,17 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
                 jta.reportListedDoubt(DoubtfulWork.CLOSED_SESSIONS, "a session or EntityManager was closed with changes that "
                         + "were not flushed. A JTA transaction writes them at its commit, whereas a local one drops them. Call "
                         + "flush() or clear() before close()");
+            }
+        });
+    }
+
+    /** An application may add them later, so the check follows each flush. */
+    private static void watchPostCommitListeners(AssentJta jta, EventListenerRegistry events) {
+        events.getEventListenerGroup(EventType.FLUSH).appendListener(event -> {
+            if (jta.isJoined() && POST_COMMIT.stream().anyMatch(type -> events.getEventListenerGroup(type).count() > 0)
+                    && event.getSession().getActionQueue().hasAfterTransactionActions()) {
+                jta.doubtPolicy().warn(DoubtfulWork.LOCAL_TRANSACTIONS, Refusal.NEVER, "a joined request ends before its "
+                        + "caller's decision, so Hibernate's post-commit listeners do not learn of the commit. Use the outbox");
             }
         });
     }

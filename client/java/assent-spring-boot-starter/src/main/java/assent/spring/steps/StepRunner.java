@@ -170,7 +170,11 @@ final class StepRunner {
         Execution execution = new Execution(jta, method.method, call.getArguments());
         ((ProxyMethodInvocation) call).setUserAttribute(EXECUTION, execution);
         Runnable checkEntities = watchEntities(method, call.getArguments());
+        boolean wasMarked = SpringInternals.isMethodMarked();
         Object result = call.proceed();
+        if (!wasMarked && SpringInternals.isMethodMarked()) {
+            doubts.warnOfMark(method);
+        }
         if (result instanceof Throwable || Boolean.FALSE.equals(result) && !method.keepsResult()
                 || HAS_WEB && ErrorResponses.isError(result)) {
             throw new ErrorResult(result);

@@ -7,6 +7,7 @@ import org.springframework.transaction.event.TransactionPhase;
 import org.springframework.transaction.event.TransactionalApplicationListener;
 import org.springframework.transaction.interceptor.RuleBasedTransactionAttribute;
 import org.springframework.transaction.interceptor.TransactionAspectSupport;
+import org.springframework.transaction.support.AbstractTransactionStatus;
 import org.springframework.transaction.support.ResourceHolderSynchronization;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -28,6 +29,12 @@ public final class SpringInternals {
             TransactionInfo info = currentTransactionInfo();
             return info == null || String.valueOf(info.getTransactionAttribute())
                     .contains("," + RuleBasedTransactionAttribute.PREFIX_COMMIT_RULE) ? null : info.getJoinpointIdentification();
+        }
+
+        static boolean isMarked() {
+            TransactionInfo info = currentTransactionInfo();
+            return info != null && info.getTransactionStatus() instanceof AbstractTransactionStatus status
+                    && status.isLocalRollbackOnly();
         }
     }
 
@@ -94,6 +101,11 @@ public final class SpringInternals {
         String method = Aspect.findMethodWithoutCommitRule();
         return method != null && StackWalker.getInstance().walk(frames -> frames.limit(COMMIT_FRAMES)
                 .anyMatch(frame -> frame.getMethodName().equals("completeTransactionAfterThrowing"))) ? method : null;
+    }
+
+    /** Whether the application has called {@code setRollbackOnly()} on the status of the innermost transactional method. */
+    public static boolean isMethodMarked() {
+        return Aspect.isMarked();
     }
 
     /** Whether the thread's transaction has an event listener or a synchronization of the application. */
