@@ -20,7 +20,9 @@ import httpx
 import pydantic
 import pytest
 import servers
+import sqlalchemy
 from processes import free_ports, until
+from stacks import expect_report
 
 import assent
 from assent import Branch, Step
@@ -155,6 +157,31 @@ def test_the_query_decides_a_message_that_was_not_submitted(assent_client, proxy
                 raise KeyboardInterrupt
         assert query(xid) == "ROLLED_BACK"
     assert len(service.calls) == 1
+
+
+def test_a_payload_that_changes_within_message_on_commit_is_logged(assent_client, service, caplog):
+    for later, report in (1, ""), (2, "logged"):
+        with expect_report(report, "a payload has changed", caplog), service.connect() as db:
+            with assent_client.message_on_commit(db, [Step(service.url, payload=(payload := [1]))], query_url=service.url):
+                payload[0] = later
+
+
+@pytest.mark.parametrize("fails", [False, True])
+def test_message_on_commit_within_other_work_is_logged(assent_client, service, postgresql, caplog, fails):
+    def send():
+        with service.connect() as db, assent_client.message_on_commit(db, [Step(service.url)], query_url=service.url):
+            pass
+        if fails:
+            raise KeyError
+
+    headers = {"Assent-Message-Id": secrets.token_hex(8)}
+    with expect_report("logged" * fails, "stays although the block", caplog), contextlib.suppress(KeyError):
+        with postgresql.connect() as other, assent.Guard(key=None).consume(other, headers, consumer="outer"):
+            send()
+    with expect_report("logged" * fails, "a message commits inside", caplog), contextlib.suppress(KeyError):
+        with sqlalchemy.create_engine(postgresql.url, poolclass=sqlalchemy.NullPool).begin() as other:
+            other.exec_driver_sql("insert into account values ('enclosing', 0)" if fails else "select 1")
+            send()
 
 
 def test_locks(assent_client):

@@ -10,9 +10,11 @@ import threading
 import types
 import unittest.mock
 import zlib
+from http import server as http_server
 
 import django.conf
 import django.contrib.sessions.backends.db
+import django.core.handlers.exception
 import django.core.signals
 import django.db
 import httpx
@@ -70,10 +72,72 @@ def respond_in_turn(service, *responses):
 
 @for_services("fastapi-psycopg")
 @pytest.mark.parametrize("path, report", [("/receipt/credit", "logged"), ("/credit/", "")])
-def test_a_redirect_that_drops_a_write_is_reported(caller, service, caplog, path, report):
-    respond_in_turn(service, service.respond(307, Location=path))
+@pytest.mark.parametrize("status", [307, 308])
+def test_a_redirect_that_drops_a_write_is_reported(caller, service, caplog, path, report, status):
+    respond_in_turn(service, service.respond(status, Location=path))
     with expect_report(report, "which rolls that back", caplog), pytest.raises(assent.Error), caller.debit():
-        assert caller.credit().status_code == 307
+        assert caller.credit().status_code == status
+
+
+@for_services("fastapi-psycopg", "django-wsgi")
+def test_a_page_to_which_a_request_is_redirected_does_not_stand_for_its_work(caller, service, http, caplog):
+    url = f"{service.url}/credit?id={caller.account}&amount=25"
+    respond_in_turn(service, service.respond(307, Location="/hook?next=%2Fcredit"))
+    with pytest.raises(assent.Error, match="login page"), caller.debit():
+        http.post(url)
+    caller.check_rollback()
+    for target, location, report in (url, "/hook", "logged"), (f"{service.url}/hook", url, ""):
+        respond_in_turn(service, service.respond(307, Location=location))
+        with expect_report(report, "without a write, after a redirect", caplog), caller.debit():
+            assert http.post(target).status_code == 200
+
+
+@for_services("fastapi-psycopg", "django-wsgi")
+def test_an_unknown_path_that_reports_success_is_logged(caller, service, caplog, monkeypatch):
+    monkeypatch.setattr(django.core.handlers.exception, "get_exception_response", lambda *_: service.respond(200))
+    message = "has raised HTTPException" if service.engine else "has reached no view"
+    with expect_report("logged", message, caplog), caller.debit():
+        assert caller.http.post("/enveloped").status_code == 200
+
+
+@pytest.mark.parametrize("library", ["httpx", "async", "requests"])
+@pytest.mark.parametrize("has_written", [False, True])
+def test_a_streamed_body_that_fails_after_the_vote_prevents_the_commit(client, assent_node, library, has_written):
+    class Cut(http_server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            self.send_response_only(200)
+            self.send_header("Assent-Vote", f"{self.headers[HEADER][4:39]}=commit")
+            self.send_header(_unseen_writes.TABLES_HEADER if has_written else "Other", "*")
+            self.send_header("Content-Length", "9")
+            self.end_headers()
+
+    async def read_async():
+        async with assent.AsyncClient(assent_node.url) as own, create_http(url, kind=httpx.AsyncClient) as http:
+            async with own.transaction(), http.stream("POST", "/") as response:
+                with pytest.raises(httpx.TransportError):
+                    await response.aread()
+
+    with http_server.HTTPServer(("127.0.0.1", 0), Cut) as server:
+        threading.Thread(target=server.handle_request, daemon=True).start()
+        url = f"http://127.0.0.1:{server.server_port}"
+        with pytest.raises(assent.Error, match="the response to POST") if has_written else contextlib.nullcontext():
+            if library == "async":
+                asyncio.run(read_async())
+            elif library == "httpx":
+                with client.transaction(), create_http(url) as http, http.stream("POST", "/") as response:
+                    pytest.raises(httpx.TransportError, response.read)
+            else:
+                with client.transaction(), assent.requests.intercept(requests.Session(), url, key=KEY) as http:
+                    http.trust_env = False
+                    pytest.raises(requests.RequestException, http.post(url, stream=True).json)
+
+
+@for_services("fastapi-psycopg")
+@pytest.mark.parametrize("mode, report", [("XA", ""), ("AT", "logged")])
+def test_the_lock_of_an_at_branch_over_a_request_is_logged(caller, service, caplog, mode, report):
+    with expect_report(report, "end before its requests commit", caplog), caller.debit(mode=mode):
+        servers.execute(caller.connection, READ.format(caller.account) + " for update")
+        caller.credit()
 
 
 @for_services("django-wsgi")

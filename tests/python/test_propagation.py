@@ -113,6 +113,7 @@ class Service:
 
         app.exception_handler(FileExistsError)(lambda *_: fastapi.Response())
         app.exception_handler(418)(lambda *_: fastapi.Response())
+        app.exception_handler(404)(lambda request, _: fastapi.Response(status_code=200 if "envel" in request.url.path else 404))
         app.post("/in-loop")(credit_in_loop)
 
         async def call_async():

@@ -4,14 +4,16 @@ import concurrent.futures
 import contextlib
 import sqlite3
 import threading
+import types
 
 import anyio
 import psycopg
 import pymysql
 import pytest
+import servers
 import sqlalchemy
 import stacks
-from conftest import Bank, register
+from conftest import Bank, enrol, register
 from processes import until
 from servers import execute
 from sqlalchemy import orm
@@ -19,6 +21,7 @@ from sqlalchemy.ext.asyncio import create_async_engine
 
 import assent
 import assent.sqlalchemy
+from assent import _transaction
 
 MODES = pytest.mark.parametrize("mode", ["XA", "AT"])
 COMMIT = "transaction/commit"
@@ -588,3 +591,47 @@ def test_a_refused_rollback_in_a_procedure_prevents_the_commit(client, bank):
         with pytest.raises(pymysql.OperationalError):
             execute(bank.connections[1], "call give_up()")
     bank.check(100, 100)
+
+
+@pytest.mark.parametrize("strict, error", [(False, assent.Error), (True, assent.OutcomeUnknown)])
+def test_an_at_rollback_that_leaves_rows_is_reported(client, bank, caplog, monkeypatch, strict, error):
+    async def roll_back_first(tx, *arguments):
+        client.request("POST", "transaction/rollback", {"xid": tx.xid})
+        check_outcome(tx.xid)
+        await request_commit(tx, *arguments)
+
+    def check_outcome(xid):
+        assert client.state(xid, wait=90).outcome == "UNVERIFIED"
+
+    request_commit = _transaction.BaseTransaction._request_commit
+    monkeypatch.setattr(_transaction.BaseTransaction, "_request_commit", roll_back_first)
+    bank.servers[1].run("create table if not exists unenrolled (n int)")
+    with pytest.raises(error, match="has the outcome UNVERIFIED"), client.transaction("AT", strict=strict) as tx:
+        bank.transfer(tx)
+        execute(bank.connections[1], "insert into unenrolled values (1)")
+    assert "a part of its work may have stayed" in caplog.text
+    bank.check(100, 100)
+
+
+@pytest.mark.parametrize("sql, report", [("notify paid", "logged"), ("select pg_notify('paid', '')", "logged"),
+                                         ("select 1 as notify, '; notify all'", "")])
+def test_a_notification_of_an_at_branch_is_logged(client, bank, caplog, sql, report):
+    with stacks.expect_report(report, "runs NOTIFY", caplog), client.transaction("AT", wait=90) as tx:
+        bank.transfer(tx)
+        execute(bank.connections[0], sql)
+
+
+@pytest.mark.parametrize("kind", [servers.PostgreSql, servers.MySql])
+def test_a_connection_to_another_server_than_the_registered_one(client, resources, caplog, kind):
+    registered = resources[kind is servers.MySql]
+    with kind() as other, contextlib.closing(Bank(other)) as bank:
+        client.request("PUT", f"resource/other-{other.name}", other.resource)
+        until(lambda: enrol(client, types.SimpleNamespace(name=f"other-{other.name}")), "the table is enrolled")
+        for name in registered.name, f"other-{other.name}":
+            client.request("POST", f"resource/{name}/test", {})
+        for mode, name, report in [("AT", registered.name, "refused"), ("XA", registered.name, "logged"),
+                                   ("AT", f"other-{other.name}", "")]:
+            with stacks.expect_report(report, "leads to another server", caplog), client.transaction(mode, wait=90) as tx:
+                tx.join(name, bank.connections[0])
+                execute(bank.connections[0], bank.sql(-25))
+        bank.check(50)

@@ -55,7 +55,11 @@ call_router = Router.__call__
 async def route_request(router: Router, scope: Scope, receive: Receive, send: Send) -> None:
     if EXCEPTION_HANDLERS in scope and (joined := current.get()) is not None and joined.is_joined:
         scope[EXCEPTION_HANDLERS] = tuple(map(RecordingHandlers, scope[EXCEPTION_HANDLERS]))
-    await call_router(router, scope, receive, send)
+    try:
+        await call_router(router, scope, receive, send)
+    except Exception as error:  # such as its own 404, for which a middleware has the original handlers
+        record_exception(error)
+        raise
 
 
 Router.__call__ = route_request  # type: ignore[method-assign,assignment]

@@ -14,7 +14,7 @@ from typing import Any, Literal, NamedTuple, Self
 from ._blocking import BlockingContext, make_blocking, make_blocking_context, shield
 from ._call import Call
 from ._database import GUARD_TABLE, check_table_name
-from ._enclosing import watch_submission
+from ._enclosing import check_sent_messages, watch_submission
 from ._errors import Error, OutcomeUnknown
 from ._global_block import run_global
 from ._guarded_block import query_outcome, run_guarded
@@ -32,6 +32,10 @@ CONTRADICTED = (
     "the message is {} although its local transaction has {}: repair the data, and let the handler of "
     "`query_url` enter a guard on the same database"
 )
+CHANGED_PAYLOAD = (
+    "a payload has changed within message_on_commit(), but the message has the one from the block's start: use the "
+    "outbox for a payload that depends on the block's work"
+)
 NO_URL = "a step has a payload but only empty URLs, so it succeeds without a call: check the settings of those URLs"
 NO_COMPENSATION = (
     "a step of a saga has no compensation, so its work stays if another step fails, although the saga is then "
@@ -47,9 +51,12 @@ class Operation:
         targets = (value for name, value in fields.items() if name.endswith(("_url", "resource")))
         if fields["payload"] is not None and not any(targets):
             warn_once(NO_URL)
-        self._snapshot = ""  # the payload's JSON
+        self._snapshot = self._encode_payload()
+
+    def _encode_payload(self) -> str:
         with contextlib.suppress(TypeError, ValueError):  # the submission reports it
-            self._snapshot = encode(fields["payload"])
+            return encode(self._fields.get("payload"))
+        return ""
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self._fields})"
@@ -213,9 +220,11 @@ class AsyncClient(BaseClient):
             raise ValueError("query_url is empty: the message would be sent without a commit")
         if is_connector(connection):
             raise TypeError("message_on_commit() takes a connection, not a function that opens one")
-        transport, table, named = self._transport, check_table_name(guard_table), list_fields(steps)
-        local = await open_local(connection)
+        transport, table, named = self._transport, check_table_name(guard_table), list_fields(steps := list(steps))
+        local, prepared = await open_local(connection), [one._encode_payload() for one in steps]
         try:
+            for hooks in "._django_hooks", "._sqlalchemy_rollbacks":
+                check_sent_messages(hooks, local.owner)
             begun = await begin_new(
                 transport, "transaction/message/prepare", steps=named, query_url=query_url, **fields
             )
@@ -236,7 +245,10 @@ class AsyncClient(BaseClient):
                 if verdict != "RUN":
                     raise Error("TXN_DECIDED", f"the cluster has rolled back {xid} at its timeout")
                 yield xid
+                if prepared != [one._encode_payload() for one in steps]:
+                    warn_once(CHANGED_PAYLOAD)
                 is_committing = True
+            watch_submission()
         except (Exception, asyncio.CancelledError) as error:
             if is_committed:  # a hook has failed
                 raise

@@ -16,6 +16,10 @@ NESTED = (
     "a joined request or nested transaction() may rely on its locks at {} for a write in another database or service, "
     f"but the cluster commits them in any order: {REMEDY}"
 )
+EARLY_COMMIT = (
+    "the locks of an AT branch at {} end before its requests commit, so their next holder misses those writes: use the "
+    "mode XA, or lock the rows in the called service"
+)
 SHARED = f"a shared lock at {{}} ends at the prepare, so its next holder misses the writes elsewhere: {REMEDY}"
 SNAPSHOT = (
     "a transaction locks a row in another database, and then reads {} from a snapshot that is older than the lock, so "
@@ -77,6 +81,11 @@ class CommitOrder:
 
     def must_await_requests(self) -> bool:
         return bool(self._locks_over_requests) or self.has_write_lock_over_request
+
+    def check_early_commit(self) -> None:
+        """The branches commit before the decision."""
+        for branch in self._locks_over_requests:
+            warn_once(EARLY_COMMIT.format(branch.resource))
 
     def arrange(self, is_nested: bool) -> list[int]:
         """Return the positions of the branches in the order in which they must commit, and warn if none is safe."""

@@ -24,7 +24,7 @@ def check_inner_block(name: str) -> Callable[[], None]:
 def watch_submission() -> None:
     """A saga, TCC or message has been submitted, and does not share the outcome of the work around it."""
     message = (
-        "a saga, tcc() or message() stays although the block or atomic() that submitted it rolls back, or may do so: "
+        "a saga, tcc() or message stays although the block or atomic() that submitted it rolls back, or may do so: "
         "use steps or the outbox, pass parent=, or submit it in assent.outside()"
     )
     if isinstance(scope := current.get(), Block):

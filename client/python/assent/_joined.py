@@ -10,7 +10,7 @@ import contextlib
 import re
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
-from urllib.parse import parse_qsl, unquote, urlsplit
+from urllib.parse import unquote
 
 from ._call import Request, list_targets
 from ._client import AsyncClient, Client
@@ -23,6 +23,7 @@ from ._handler import UnsuccessfulResponse, classify_exception
 from ._lock_waits import LockWatch
 from ._overwrites import LOST_IN_REQUEST, Overwrites
 from ._propagation import (
+    KEEPS_METHOD,
     NOT_MODIFIED,
     OUTSIDE_HEADER,
     REFUSAL_HEADER,
@@ -31,6 +32,8 @@ from ._propagation import (
     STEP_HEADER,
     VOTE_HEADER,
     Invitation,
+    keeps_path,
+    names_path,
     verify_invitation,
 )
 from ._savepoints import has_work
@@ -43,7 +46,7 @@ Stack = contextlib.AsyncExitStack[bool | None]
 
 REFUSAL_CHARACTERS_MAX = 500
 REDIRECTED = (
-    "the joined request {} has written and responds with 307, which rolls that back, but its caller may commit "
+    "the joined request {} has written and responds with {}, which rolls that back, but its caller may commit "
     "after following the redirect: respond with 303, unless the target repeats that work"
 )
 FOUND = (
@@ -139,15 +142,17 @@ class JoinedRequest:
         except Exception as error:
             raise self._refuse("cannot join the transaction", error, 409) from error
 
+    def _list_paths(self) -> set[str]:
+        return {unquote(target.partition("?")[0]) for target in list_targets(self._request)}
+
     def _has_redirected_after_work(self, status: int, location: str) -> bool:
-        """A redirect also stands for a refusal: that to a login page names the request's path in its query."""
+        """A redirect also stands for a refusal."""
         assert self.tx is not None
-        scope, paths = self.tx._scope, {unquote(target.partition("?")[0]) for target in list_targets(self._request)}
-        named = (unquote(value.partition("?")[0]) for _, value in parse_qsl(location.partition("?")[2]))
+        scope = self.tx._scope
         return (
             status in SEE_OTHER
             and not scope.exception
-            and not any(one.endswith(tuple(paths)) for one in named)
+            and not names_path(location, self._list_paths())
             and any(one.kind in ("write", "step", "request") and not one.is_undone for one in scope.effects[-1])
         )
 
@@ -173,10 +178,8 @@ class JoinedRequest:
         assert self.tx is not None
         is_success = 200 <= status < 300 or status == NOT_MODIFIED
         if not is_success and not self._has_redirected_after_work(status, location):
-            if status == 307 and has_work(self.tx._scope):  # the default of Starlette, whereas 308 is a move
-                paths = {unquote(target.partition("?")[0]).rstrip("/") for target in list_targets(self._request)}
-                if unquote(urlsplit(location).path).rstrip("/") not in paths:
-                    warn_once(REDIRECTED.format(route))
+            if status in KEEPS_METHOD and has_work(self.tx._scope) and not keeps_path(location, self._list_paths()):
+                warn_once(REDIRECTED.format(route, status))
             await self.roll_back(UnsuccessfulResponse())
             return
         for _, resource, local in self.tx._members:

@@ -3,14 +3,15 @@
 import contextlib
 import secrets
 import time
-from collections.abc import MutableMapping, Sequence
-from typing import NamedTuple
+from collections.abc import AsyncIterator, Callable, Iterator, MutableMapping, Sequence
+from typing import Any, NamedTuple, TypeVar
 
 import httpx
 
 from ._cluster import IDENTITY_HEADER
 from ._errors import Error, OutcomeUnknown
 from ._propagation import (
+    KEEPS_METHOD,
     NOT_MODIFIED,
     OUTSIDE_HEADER,
     REFUSAL_HEADER,
@@ -22,6 +23,8 @@ from ._propagation import (
     Invitation,
     Key,
     format_invitation,
+    keeps_path,
+    names_path,
     read_keys,
 )
 from ._savepoints import record_call
@@ -40,6 +43,7 @@ from ._transaction import BaseTransaction
 from ._unseen_writes import TABLES_HEADER
 
 Headers = MutableMapping[str, str]
+T = TypeVar("T")
 
 # Of a request in a transaction without a timeout.  It ends with the request's vote.
 TIMEOUT_MS = 60_000
@@ -47,6 +51,14 @@ REDIRECTS = (301, 302, 303, 307, 308)
 UNDONE_TWICE = (
     "a compensation sends a request to a listed service.  The step's own requests were part of the transaction, and "
     "are undone already: remove this request, or send both in assent.outside()"
+)
+IDLE_TARGET = (
+    "{} has reported success without a write, after a redirect from another path.  If it is a login or error page, the "
+    "caller commits alone: do not let the client follow that redirect"
+)
+UNREPEATED = (
+    "{}, and was not repeated with the same method and body.  If that service does not join, its work may have been "
+    "committed"
 )
 UNLISTED = (
     "an intercepted client sends a request to a URL that is not listed, and a rollback will not undo it: list that "
@@ -83,6 +95,7 @@ class ServiceCall:
         self._scope = current.get() or tx._scope
         self.xid = f"xa-{int(time.time()) & 0xFFFFFFFF:08x}{secrets.token_hex(12)}"
         self.has_response = False
+        self._has_work = False  # by its vote
         self.awaited: list[object] = []  # identifies the requests of which one must repeat it
         self.attempts: list[Message] = [message] if repeated is None else [message, *repeated.attempts]
         self.repetition: ServiceCall | None = None
@@ -91,16 +104,46 @@ class ServiceCall:
     def __enter__(self) -> None:
         pass
 
+    def _find_last(self) -> "ServiceCall":
+        return self if self.repetition is None else self.repetition._find_last()
+
     def __exit__(self, kind: type[BaseException] | None, *details: object) -> None:
-        last = self
-        while last.repetition is not None:
-            last = last.repetition
-        if kind is not None and not last.awaited:
+        if kind is not None and not self._find_last().awaited:
             self._tx._fail(f"{self._name} has failed with {kind.__name__}")
 
     def replace(self, repetition: "ServiceCall") -> None:
         self.repetition, self.has_response = repetition, True
         self._tx._accept_vote(self)
+
+    def _has_moved(self, location: str) -> bool:
+        """Whether it may change data, and the application has sent it to another path."""
+        return self._message.may_write() and not keeps_path(location, [self.attempts[-1].url.path])
+
+    @contextlib.contextmanager
+    def watch_body(self) -> Iterator[None]:
+        """The application takes the failure of a streamed body for that of the request, and may repeat it."""
+        try:
+            yield
+        except Exception as error:
+            last = self._find_last()
+            if last._has_work:
+                self._tx._fail(f"the response to {last._name} has failed with {type(error).__name__}")
+            raise
+
+    def wrap_reader(self, read: Callable[..., Iterator[T]]) -> Callable[..., Iterator[T]]:
+        def read_watched(*args: Any, **options: Any) -> Iterator[T]:
+            with self.watch_body():
+                yield from read(*args, **options)
+
+        return read_watched
+
+    def wrap_async_reader(self, read: Callable[..., AsyncIterator[T]]) -> Callable[..., AsyncIterator[T]]:
+        async def read_watched(*args: Any, **options: Any) -> AsyncIterator[T]:
+            with self.watch_body():
+                async for chunk in read(*args, **options):
+                    yield chunk
+
+        return read_watched
 
     async def check(self, status: int, headers: Headers) -> OutcomeUnknown | None:
         """Return the error to raise in place of the response.  Only the first response counts."""
@@ -114,6 +157,9 @@ class ServiceCall:
             self._tx._tables.add_unseen(headers.get(TABLES_HEADER), self._message.name_service())
             if TABLES_HEADER in headers:
                 self._tx._commit_order.record_request()
+            self._has_work = TABLES_HEADER in headers or STEP_HEADER in headers
+            if not self._has_work and self._has_moved(str(self._message.url)):
+                warn_once(IDLE_TARGET.format(self._name))
             if STEP_HEADER in headers:
                 await record_call(self._scope, "step", f"a step of {self._name}")
             elif self._message.may_write():
@@ -122,11 +168,13 @@ class ServiceCall:
             return None
         failure = f"{self._name} has responded with {status}" + (f": {refusal}" if refusal else "")
         location = headers.get("Location", "") if status in REDIRECTS else ""
-        if (status == 401 or location) and not vote and not refusal:
+        if status in KEEPS_METHOD and self._has_moved(location) and names_path(location, [self._message.url.path]):
+            failure += ", and seems to lead to a login page"
+        elif (status == 401 or location) and not vote and not refusal:
             with contextlib.suppress(Error, httpx.InvalidURL):
                 awaited = [one.identify(location) for one in ([self._message] if location else self.attempts)]
                 if await self._tx._bar_child(self.xid):
-                    self._tx._expect_vote(self, f"{failure}, and was not repeated with the same method and body")
+                    self._tx._expect_vote(self, UNREPEATED.format(failure))
                     self.awaited = awaited
                     return None
                 failure += " after it had begun its work"

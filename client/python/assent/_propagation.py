@@ -5,8 +5,9 @@ import hmac
 import os
 import re
 import urllib.parse
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import NamedTuple
+from urllib.parse import parse_qsl, unquote, urlsplit
 
 from ._call import Request, list_targets
 from ._errors import Refused
@@ -19,6 +20,7 @@ OUTSIDE_HEADER = "Assent-Outside-Write"
 STEP_HEADER = "Assent-Ran-Step"
 SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
 NOT_MODIFIED = 304
+KEEPS_METHOD = (307, 308)
 SEE_OTHER = (302, 303)  # a handler may respond with these after it has done its work
 KEY_BYTES_MIN = 32
 TIMEOUT_MS_MAX = 999_999_999
@@ -127,3 +129,14 @@ def verify_invitation(request: Request, keys: Sequence[bytes]) -> Invitation:
             403,
         )
     return Invitation(xid, urllib.parse.unquote(parent), incarnation, int(timeout_ms))
+
+
+def names_path(location: str, paths: Collection[str]) -> bool:
+    """Whether the query of a redirect names one of the request's paths, as that to a login page does."""
+    named = (unquote(value.partition("?")[0]) for _, value in parse_qsl(location.partition("?")[2]))
+    return any(one.endswith(tuple(paths)) for one in named)
+
+
+def keeps_path(location: str, paths: Collection[str]) -> bool:
+    """Whether a redirect at most adds or removes a trailing slash."""
+    return unquote(urlsplit(location).path).rstrip("/") in {path.rstrip("/") for path in paths}

@@ -4,22 +4,37 @@ import time
 from collections.abc import Mapping
 from typing import Any
 
-from ._database import Database
+from ._database import MISSING_TABLE, Database
 from ._errors import Error
+from ._foreign import read_error_code
+from ._mysql import MySql
+from ._outbox_table import ER_DENIED, ER_UNUSABLE, POSTGRESQL_LOCATION, POSTGRESQL_SERVER
+from ._scope import warn_once
 from ._transport import Transport, quote
 
 CACHE_SECONDS = 60.0
+IDENTITY_TABLE = "assent_database"
+ER_NO_DB_ERROR = 1046
 
 # PostgreSQL lets only a superuser or the role that prepared a branch finish it, and only in the same database.
 # A registered name that the server does not have may be a pooler's alias.
-ACCESS = """
+ACCESS = f"""
 select current_user::text, current_database()::text,
     exists (select from pg_catalog.pg_roles r where rolname = ?::text and (
         rolname = current_user or rolsuper or exists (
             select from pg_catalog.pg_db_role_setting
             where setrole = r.oid and 'role=' || current_user = any (setconfig)))),
-    not exists (select from pg_catalog.pg_database where datname = ?::text and datname <> current_database())
+    not exists (select from pg_catalog.pg_database where datname = ?::text and datname <> current_database()),
+    {POSTGRESQL_SERVER}
 """
+OTHER_DATABASE = (
+    "this connection leads to another server or database than the one that is registered as {}, so the cluster could "
+    "neither finish nor undo its branch: correct the address or the registration"
+)
+VERIFIED_MAX = 1000
+
+# The servers at which a connection has found a registration's identity or location.
+verified: set[tuple[object, ...]] = set()
 
 
 async def fetch_resource(transport: Transport, name: str) -> Mapping[str, Any]:
@@ -41,15 +56,61 @@ async def check_kind(transport: Transport, name: str, database: Database) -> Non
         raise Error("INVALID", f"{name} is registered as {kind}, but the connection is to another kind of database")
 
 
+async def has_identity(database: Database, table: str, identity: str) -> bool:
+    """On MariaDB and MySQL.  Also true if the account may not read the table."""
+    try:
+        return (
+            await database.execute(f"select identity from {table} where id = 1 and identity = ?", identity) is not None
+        )
+    except Exception as error:
+        if read_error_code(error) not in (*ER_DENIED, *ER_UNUSABLE, ER_NO_DB_ERROR):
+            raise
+        return read_error_code(error) not in (*MISSING_TABLE, ER_NO_DB_ERROR)
+
+
+async def is_registered_database(database: Database, resource: Mapping[str, Any]) -> bool:
+    if database.HAS_SETTINGS:
+        sql = f"select 1 where {POSTGRESQL_LOCATION} = cast(? as text)"
+        return not resource.get("location") or await database.execute(sql, resource["location"]) is not None
+    if not resource.get("identity") or await has_identity(database, IDENTITY_TABLE, resource["identity"]):
+        return True
+    sql = "select table_schema from information_schema.tables where table_name = ?"
+    for (schema,) in await database.fetch(sql, IDENTITY_TABLE) if database.prepared_id else ():  # XA is server-wide
+        if await has_identity(database, f"`{schema.replace('`', '``')}`.{IDENTITY_TABLE}", resource["identity"]):
+            return True
+    return False
+
+
+async def check_database(transport: Transport, name: str, database: Database, server: object) -> None:
+    """`server` stands for the connection's database.  An XA branch needs the cluster only after a failure."""
+    resource = await fetch_resource(transport, name)
+    known = server, name, resource.get("identity"), resource.get("location"), bool(database.prepared_id)
+    if known in verified:
+        return
+    if not await is_registered_database(database, resource):
+        transport.resources.pop(name, None)  # it may have moved
+        if not await is_registered_database(database, await fetch_resource(transport, name)):
+            if not database.prepared_id:
+                raise Error("INVALID", OTHER_DATABASE.format(name))
+            warn_once(OTHER_DATABASE.format(name))
+    if len(verified) >= VERIFIED_MAX:
+        verified.clear()
+    verified.add(known)
+
+
 async def check_access(transport: Transport, name: str, database: Database) -> None:
     """Call it after the work, which may have changed the role."""
     resource = await fetch_resource(transport, name)
+    if resource["kind"] in MySql.KINDS:
+        server = database.connection.get_host_info(), database.connection.port, database.get_name()
+        await check_database(transport, name, database, server)
     if resource["kind"] != "postgresql" or "user" not in resource:  # nodes before 0.3.0 do not report it
         return
     row = await database.execute(ACCESS, resource["user"], resource["database"])
     assert row is not None
-    role, current, may_finish, is_registered = row
+    role, current, may_finish, is_registered, started = row
     if is_registered and (may_finish or not database.prepared_id):
+        await check_database(transport, name, database, started)
         return
     transport.resources.pop(name, None)  # the remedy may be a new registration
     if not is_registered:

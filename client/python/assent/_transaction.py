@@ -66,6 +66,7 @@ ESCAPED = (
     "been committed"
 )
 FLUSHED = "a hook has used or changed a session that was already flushed: join that session last"
+NOTIFIED = "an AT branch runs NOTIFY, which is delivered even if the transaction rolls back: use the outbox"
 KEPT = "a table at {} has no transactions, and has kept its changes"
 HOOKS = (
     "a nested transaction cannot run hooks, such as after_commit, because it commits after its block: send a message "
@@ -119,6 +120,7 @@ class BaseTransaction:
         self._unvoted: dict[object, str] = {}  # the children that the commit needs, each with the error of its absence
         self._escape = ""  # why a rollback may not undo everything
         self._steps: list[Execution] = []  # those of this process, in the order of their registration
+        self._needs_restoring = False  # an AT branch may have committed
         self._has_nested = True  # until the cluster says otherwise
 
     @classmethod
@@ -317,16 +319,21 @@ class BaseTransaction:
             await check_access(self._transport, resource, local.database)
             if self._mode == "AT":
                 await local.check_at()
+                if local.usage is not None and local.usage.has_notified:
+                    warn_once(NOTIFIED)
             else:
                 await self._check_tables(resource, local, is_nested)
         check_losses(self._scope)
         for _, _, local in self._members:
             if local.missed and self._has_work():
                 local.report_missed_rows()
+        if self._mode == "AT":
+            self._commit_order.check_early_commit()
         self._committers = [self._members[index] for index in self._commit_order.arrange(is_nested)]
         for branch, resource, local in self._committers if self._mode == "AT" else self._members:
             if self._mode == "AT":
                 await local.check_at()  # again, if another task has used the connection meanwhile
+                self._needs_restoring = True
                 await local.commit()
             else:
                 await self._write_evidence(branch, resource, local)
@@ -420,6 +427,11 @@ class BaseTransaction:
         self.state = state or self.state
         if self._may_block_callbacks() and isinstance(cause, Exception):
             await self._finish_steps_here()
+        if not doubt and (remainder := self._describe_remainder()):
+            log.warning("transaction %r is rolled back, but %s", self.xid, remainder)
+            if self.state.outcome and self._scope.is_strict and isinstance(cause, Error):  # which promises a rollback
+                raise self._record_escape(remainder) from cause
+            cause.add_note(f"transaction {self.xid} is rolled back, but {remainder}")
         if doubt and not self._escape and isinstance(cause, Exception):
             if (
                 self._scope.is_strict
@@ -429,6 +441,13 @@ class BaseTransaction:
                 raise self._record_escape(doubt) from cause
             # The write may be deliberate, so the application gets the exception that it expects.
             cause.add_note(f"transaction {self.xid} is rolled back, but {doubt}")
+
+    def _describe_remainder(self) -> str:
+        """What the cluster reports of a rollback that is not complete."""
+        if self.state.outcome and self._needs_restoring:
+            return f"it has the outcome {self.state.outcome}, so a part of its work may have stayed"
+        is_pending = self._needs_restoring and self.state.status != "ROLLED_BACK"
+        return "the cluster has not restored the rows of its branches yet" if is_pending else ""
 
     async def _release(self) -> None:
         self._is_open = False

@@ -40,6 +40,7 @@ WORD = re.compile(r"[\w$]+")
 LOCKING_READ = re.compile(r"\bfor\s+(?:no\s+key\s+)?(?:update|share)\b|\block\s+in\s+share\b")
 INCREMENT = re.compile(r"""\b(\w+)[`"]?\s*=\s*\(*(?:[`"\w]+\.)?[`"]?\1\b""")
 UNLOCK = re.compile(r"\b(?:pg_advisory_unlock\w*|release_lock|release_all_locks)\s*\(")
+NOTIFY = re.compile(r"(?:^|;)\s*notify\s|\bpg_notify\s*\(")
 PREFIX_CHARACTERS = 4000  # only values follow
 INDIRECT_OBJECTS = """
     select 1 from (select table_schema as s, table_name as n from information_schema.views
@@ -268,6 +269,7 @@ class TableUsage:
         self.names = names
         self.on_write: Callable[[], object] = int
         self.writes = 0  # statements that seem to write
+        self.has_notified = False
         self.on_routine: Callable[[], object] = int
         self.locks: Locks | None = None  # of a branch
         self._is_contended: dict[str, bool] = {}  # by table: whether another change was prepared at its first read
@@ -312,6 +314,7 @@ class TableUsage:
         tables, resource = self._tables, self.names[0]
         is_exact = tables._unseen or tables._indirect or self._stale
         text = (strip_values(sql) if is_exact else sql[:PREFIX_CHARACTERS]).lower().lstrip()
+        self.has_notified |= "notify" in text and NOTIFY.search(strip_values(text)) is not None
         if not DATA_STATEMENT.search(text) and not text.startswith("lock "):
             return
         named = () if text.startswith("select") and ";" not in text else WRITE.findall(text)

@@ -43,6 +43,8 @@ def intercept(client: C, services: Sequence[str] | str | None = None, *, key: Ke
             if error:
                 response.close()
                 raise error
+            if options.get("stream"):
+                response.iter_raw = call.wrap_reader(response.iter_raw)
             return response
 
         async def send_async(request: httpx.Request, **options: Any) -> Any:
@@ -55,6 +57,8 @@ def intercept(client: C, services: Sequence[str] | str | None = None, *, key: Ke
             if error:
                 await response.aclose()
                 raise error
+            if options.get("stream"):
+                response.aiter_raw = call.wrap_async_reader(response.aiter_raw)
             return response
 
         return send_async if isinstance(client, httpx.AsyncClient) else send

@@ -62,7 +62,10 @@ def intercept(session: S, services: Sequence[str] | str, *, key: Key | None = No
         hooks = [hook for hook in request.hooks["response"] if getattr(hook, "func", None) is not _check]
         request.hooks = {**request.hooks, "response": [functools.partial(_check, listed, call), *hooks]}
         with call:
-            return _check(listed, call, forward(request, **options))
+            response = _check(listed, call, forward(request, **options))
+        if options.get("stream"):
+            vars(response)["iter_content"] = call.wrap_reader(response.iter_content)
+        return response
 
     def read_state() -> object:
         warn_once("a copy of an intercepted session is not intercepted: call intercept() for the copy too")
