@@ -92,7 +92,7 @@ class Proxy(http.server.BaseHTTPRequestHandler):
         for name, value in headers:
             if name.lower() not in ("connection", "transfer-encoding", "content-length"):
                 self.send_header(name, value)
-        self.send_header("Content-Length", str(len(body)))
+        self.send_header(*(("Transfer-Encoding", "chunked") if "mode=cut" in self.path else ("Content-Length", str(len(body)))))
         self.send_header("Connection", "close")
         self.end_headers()
         self.wfile.write(body)
@@ -133,7 +133,7 @@ class Chain(contextlib.ExitStack):
             login = {"url": self.environment[url], "username": "assent", "password": self.environment["TEST_PASSWORD"]}
             properties |= {f"datasources.{resource}.{key}": value for key, value in (login | {"max-connections": 40}).items()}
         return [*self.java, "assent.chain.Bank", "--server.address=127.0.0.1", f"--server.port={self.ports[name]}",
-                "--spring.cloud.compatibility-verifier.enabled=false",
+                "--spring.cloud.compatibility-verifier.enabled=false", "--logging.level.assent.jta=warn",
                 *(f"--assent.{key}={value}" for key, value in properties.items())]
 
     def build_python_command(self, name, module):
@@ -212,12 +212,15 @@ def check_outcomes(chain):
     """Compares what the first service reports with the rows."""
     rolled_back, heuristic = "UnexpectedRollbackException", "HeuristicCompletionException"
     clients = ("builder", "client", "template", "template-builder", "feign", "own-interceptor", "own-customizer",
-               "later-interceptor")
+               "later-interceptor", "product")
     cases = [*(({"via": via}, COMMITTED, ["committed"]) for via in clients),
              *(({"via": via, "to": "last/credit", "fails": True}, UNCHANGED, ["ArithmeticException"])
                for via in (*clients, "future", "unknown-client")),
              ({"via": "feign", "mode": "missing"}, UNCHANGED, [rolled_back, "/last/credit has responded with 404"]),
              ({"via": "feign", "to": "plain/credit"}, UNCHANGED, [heuristic]),
+             *(({"via": via, "to": "last/credit", "mode": "cut"}, UNCHANGED, [rolled_back, "/last/credit has failed"])
+               for via in ("template", "template-builder", "feign")),
+             ({"to": "last/credit", "mode": "gateway"}, UNCHANGED, [heuristic]),
              ({"to": "last/lookup"}, (-3, 0, 1, 0), ["committed"]),
              ({"mode": "serializable"}, COMMITTED, ["committed"]),
              ({"mode": "bonus"}, (-3, 1, 2, 1), ["committed"]),
@@ -243,6 +246,14 @@ def check_outcomes(chain):
         if (transfer in flagged) != (heuristic in texts):
             wrong.append((options, "the cluster's outcome differs from the caller's"))
     assert not wrong, wrong
+
+
+def check_lost_interceptors(chain):
+    for via, service in ("both-replaced", "last"), ("cleared", "plain"), ("async-feign", "first"):
+        warning, log = f"/{service}/ lacks its transaction", chain.servers.folder / "first.log"
+        assert warning not in log.read_text(encoding="utf-8")
+        assert chain.run(chain.create_transfer(), to=f"{service}/nothing", via=via) == "committed"
+        assert warning in log.read_text(encoding="utf-8"), via
 
 
 def check_calls(chain):
@@ -385,7 +396,8 @@ def run_chain(servers, java, environment):
         try:
             chain.start(*NAMES)
             failed = []
-            for check in check_outcomes, check_calls, check_required, check_locks, check_headers, check_clusters, check_kills:
+            for check in (check_outcomes, check_lost_interceptors, check_calls, check_required, check_locks, check_headers,
+                          check_clusters, check_kills):
                 try:
                     check(chain)
                 except AssertionError:  # the others still run, since the services are slow to start

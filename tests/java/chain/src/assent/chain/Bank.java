@@ -1,5 +1,7 @@
 package assent.chain;
 
+import assent.spring.web.AssentFeignCapability;
+import feign.AsyncFeign;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.Id;
@@ -10,6 +12,7 @@ import java.util.List;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import javax.sql.DataSource;
+import org.springframework.beans.factory.FactoryBean;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.beans.factory.annotation.Qualifier;
 import org.springframework.boot.SpringApplication;
@@ -17,6 +20,7 @@ import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.boot.web.client.RestTemplateBuilder;
 import org.springframework.cloud.openfeign.EnableFeignClients;
 import org.springframework.cloud.openfeign.FeignClient;
+import org.springframework.cloud.openfeign.support.SpringMvcContract;
 import org.springframework.context.ApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.http.HttpStatus;
@@ -35,6 +39,7 @@ import org.springframework.web.bind.annotation.PostMapping;
 import org.springframework.web.bind.annotation.RequestParam;
 import org.springframework.web.bind.annotation.RestController;
 import org.springframework.web.client.RestClient;
+import org.springframework.web.client.RestOperations;
 import org.springframework.web.client.RestTemplate;
 import org.springframework.web.reactive.function.client.WebClient;
 import org.springframework.web.server.ResponseStatusException;
@@ -55,6 +60,21 @@ public class Bank {
     @Bean
     RestClient client(RestTemplateBuilder builder) {
         return RestClient.create(builder.build());
+    }
+
+    @Bean
+    FactoryBean<RestOperations> product() {
+        return new FactoryBean<>() {
+            @Override
+            public RestOperations getObject() {
+                return new RestTemplate();
+            }
+
+            @Override
+            public Class<?> getObjectType() {
+                return RestOperations.class;
+            }
+        };
     }
 
     @Bean
@@ -163,6 +183,11 @@ public class Bank {
             new JdbcTemplate(mariadb).update("update account set balance = balance + 1 where id = ?", id + 3);
             switch (mode) {
                 case "missing" -> throw new ResponseStatusException(HttpStatus.NOT_FOUND);
+                case "gateway" -> {
+                    String services = context.getEnvironment().getProperty("assent.propagation.services");
+                    attempt(() -> call("builder", URI.create(services.replaceFirst(".*,", "") + "/credit?id=" + id)));
+                    throw new ResponseStatusException(HttpStatus.BAD_GATEWAY);
+                }
                 case "throw" -> throw new ArithmeticException();
                 case "swallow" -> attempt(() -> accounts.add(-1, 1));
                 case "late-isolation" -> attempt(accounts::readIsolation);
@@ -217,9 +242,16 @@ public class Bank {
                     template.setInterceptors(List.of(own));
                     yield template.postForEntity(to, "", String.class);
                 }
+                case "product" -> context.getBean("product", RestOperations.class).postForEntity(to, "", String.class);
+                case "both-replaced" -> builder.interceptors(own).customizers(template -> { }).build()
+                        .postForEntity(to, "", String.class);
+                case "cleared" -> context.getBean(RestClient.Builder.class).requestInterceptors(List::clear).build().post()
+                        .uri(to).retrieve().toBodilessEntity();
+                case "async-feign" -> AsyncFeign.builder().addCapability(context.getBean(AssentFeignCapability.class))
+                        .contract(new SpringMvcContract()).target(Remote.class, "http://replaced-by-the-argument").post(to);
                 case "builder" -> context.getBean(RestClient.Builder.class).build().post().uri(to).retrieve().toBodilessEntity();
                 case "client" -> context.getBean(RestClient.class).post().uri(to).retrieve().toBodilessEntity();
-                case "template" -> context.getBean(RestTemplate.class).postForEntity(to, null, String.class);
+                case "template" -> context.getBean("template", RestTemplate.class).postForEntity(to, null, String.class);
                 case "template-builder" -> builder.build().postForEntity(to, "", String.class);
                 default -> context.getBean(WebClient.class).post().uri(to).retrieve().toBodilessEntity().block();
             };

@@ -384,6 +384,26 @@ class StrictTest {
         };
         assertWarns(warning, null, () -> runAt(warning, branch));
         assertWarns(warning, null, () -> runAt(warning, false, branch));
+        assertWarns(warning, "an AT branch", () -> runAt(warning, id -> execute(warning, account, "b write"))); // same session
+        warning.jta.setIntendedWork(Set.of(DoubtfulWork.FAILED_REQUESTS, DoubtfulWork.CACHES));
+        assertWarns(warning, null, () -> runAt(warning, id -> warning.call(warning, () -> warning.stock.load(account))));
+        assertWarns(warning, "an AT branch has a request", () -> runAt(warning, id ->
+                warning.call(warning, () -> warning.stock.add(account, 1, Way.JDBC))));
+        assertWarns(warning, "runs NOTIFY", () -> runAt(warning, id -> warning.jdbc().execute("notify paid")));
+        assertWarns(warning, "runs NOTIFY", () -> warning.run(true, () ->
+                warning.call(warning, () -> warning.jdbc().execute("notify paid"))));
+        Service.connect(POSTGRESQL).execute(Service.ADD_ONE);
+        for (int propagation : List.of(PROPAGATION_REQUIRES_NEW, PROPAGATION_NOT_SUPPORTED)) {
+            for (String function : List.of("add_one", "count")) {
+                assertWarns(warning, function.equals("count") ? null : "or function in another", () -> runAt(warning, id ->
+                        new UnseenWriteChecks(warning, warning).runApart(propagation,
+                                () -> warning.jdbc().queryForList("select " + function + "(?)", account))));
+            }
+        }
+        assertThrows(UnexpectedRollbackException.class, () -> runAt(warning, false, id -> {
+            warning.jdbc().queryForList("select assent_at.begin(?)", id.replaceFirst("b$", "a"));
+            warning.stock.add(account, 1, Way.JDBC); // no enrolled table
+        }));
         assertWarns(warning, "an AT branch", () -> runAt(warning, false, branch.andThen(id ->
                 execute(warning, account, "a write"))));
         assertWarns(warning, "an AT branch", () -> runAt(warning, false, branch.andThen(id ->

@@ -8,6 +8,9 @@ import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.NotSupportedException;
 import jakarta.transaction.RollbackException;
 import jakarta.transaction.SystemException;
+import java.io.FilterInputStream;
+import java.io.IOException;
+import java.io.InputStream;
 import java.lang.System.Logger.Level;
 import java.net.URI;
 import java.nio.ByteBuffer;
@@ -130,6 +133,18 @@ public final class AssentPropagation {
         jta.framework().workerWrites().noteWrite();
     }
 
+    /** Not part of the API. Within a transaction, a client creates a request that should reach {@link #claimRequest}. */
+    public void expectRequest(Object request, String service) {
+        requireTransaction().replaceUnclaimedRequest(request, service);
+    }
+
+    /** Not part of the API. The interceptor has got the thread's request. */
+    public void claimRequest() {
+        if (hasTransaction()) {
+            requireTransaction().unclaimedRequest = null;
+        }
+    }
+
     /** Whether {@code header} is that of a call which this thread has begun and not ended. */
     public boolean isCalling(String header) {
         GlobalTransaction transaction = jta.callingTransaction();
@@ -245,6 +260,7 @@ public final class AssentPropagation {
         private final String cluster;
         private final String writtenTables;
         private final Children.Request request;
+        private volatile boolean hasWork;
 
         private Call(GlobalTransaction transaction, Children.Request request) {
             String method = request.method();
@@ -283,12 +299,39 @@ public final class AssentPropagation {
             transaction.markForRollback(new AssentException("CONFLICT", name + " has failed", cause));
         }
 
+        /** Pass the body through this after {@link #end}. An application takes its failure for that of the request. */
+        public InputStream watchBody(InputStream body) {
+            return new FilterInputStream(body) {
+                @Override
+                public int read() throws IOException {
+                    byte[] one = new byte[1];
+                    return readNBytes(one, 0, 1) < 1 ? -1 : one[0] & 0xFF;
+                }
+
+                @Override
+                public int read(byte[] target, int offset, int length) throws IOException {
+                    try {
+                        return in.read(target, offset, length);
+                    } catch (IOException | RuntimeException e) {
+                        fail(e);
+                        throw e;
+                    }
+                }
+            };
+        }
+
+        /** After {@link #end}: whether the request has voted with a write or a step. */
+        public boolean hasWork() {
+            return hasWork;
+        }
+
         /** Throws {@link OutcomeUnknownException} if the service may have committed work by itself. */
         public void end(int status, UnaryOperator<String> responseHeaders) {
             boolean successful = status / 100 == 2;
             String vote = responseHeaders.apply(VOTE_HEADER);
             if ((successful || status >= 302 && status <= 304) && (xid + "=commit").equals(vote)) {
                 Set<String> writes = UnseenWrites.parse(responseHeaders.apply(WRITTEN_TABLES_HEADER));
+                hasWork = !writes.isEmpty() || responseHeaders.apply(RAN_STEP_HEADER) != null;
                 transaction.hiddenWrites.addAll(writes);
                 transaction.votedWrites.addAll(writes);
                 if (!writes.isEmpty()) {

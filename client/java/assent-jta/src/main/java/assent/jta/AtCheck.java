@@ -1,41 +1,82 @@
 package assent.jta;
 
+import assent.client.internal.OwnSql;
+import assent.jta.internal.DoubtPolicy.Refusal;
+import assent.jta.internal.Jdbc;
 import java.sql.SQLException;
 import java.util.List;
-import java.util.concurrent.atomic.AtomicLong;
+import java.util.regex.Pattern;
 
 /**
  * Finds the writes that no AT branch records, although a transaction of their thread is one. The application begins such a branch
- * in SQL. PostgreSQL reveals that at the vote, but a session of MariaDB or MySQL also remembers its earlier branches.
+ * in SQL. PostgreSQL reveals that at the vote. Otherwise only a statement's text or a variable of the session shows it.
  */
 final class AtCheck {
     private static final String REASON = "an AT branch writes in another database or transaction, as with REQUIRES_NEW. No "
             + "rollback restores those rows. Begin an AT branch there too";
-    /** How often a thread has written outside an AT branch. */
-    private static final ThreadLocal<AtomicLong> WRITES = ThreadLocal.withInitial(AtomicLong::new);
+    private static final String OTHER_WORK = "an AT branch has a request, step, message or function in another service, database "
+            + "or transaction. That commits with the branch, and no rollback undoes it. Begin an AT branch there too, or use XA";
+    private static final Pattern CALLS_ROUTINE = Pattern.compile(Jdbc.LEADING
+            + "(?:\\{|call\\b|select\\s+(?:\\*\\s+from\\s+)?(?!(?:count|sum|min|max|exists|coalesce|nextval)\\b)[\\w.]+\\s*\\()");
+    private static final ThreadLocal<Work> WORK = ThreadLocal.withInitial(Work::new);
 
-    private final AtomicLong writes = WRITES.get();
-    private final long writesAtBegin = writes.get();
+    /** What a thread has done outside an AT branch. */
+    private static final class Work {
+        private long writes;
+        /** Requests, steps, messages and calls of routines. */
+        private long others;
+        /** The latest transaction in which a statement has begun an AT branch, or null. */
+        private GlobalTransaction branch;
+    }
 
-    static void noteAutoCommit() {
-        WRITES.get().incrementAndGet();
+    private final Work work = WORK.get();
+    private final long writesAtBegin = work.writes;
+    private final long othersAtBegin = work.others;
+
+    static void noteBegin(GlobalTransaction transaction) {
+        WORK.get().branch = transaction;
+    }
+
+    /** Whether a statement calls a routine while the thread has an AT branch. */
+    static boolean callsRoutine(String sql) {
+        GlobalTransaction branch = WORK.get().branch;
+        return branch != null && branch.isActive() && sql != null && OwnSql.find() == null
+                && CALLS_ROUTINE.matcher(sql).lookingAt();
+    }
+
+    static void noteAutoCommit(String sql) {
+        if (Jdbc.startsWithWrite(sql)) {
+            WORK.get().writes++;
+        } else if (callsRoutine(sql)) {
+            WORK.get().others++;
+        }
     }
 
     /** Call it after the votes. It throws if a doubt is to be refused. */
-    void verify(AssentJta jta, List<Branch> branches) throws SQLException {
+    void verify(AssentJta jta, List<Branch> branches, Children children) throws SQLException {
         List<Pool.Lease> leases = branches.stream().map(branch -> branch.lease).filter(lease -> lease != null).toList();
         boolean isConfirmed = leases.stream().anyMatch(Pool.Lease::hasVotedAsAt);
         boolean isAt = isConfirmed || leases.stream().anyMatch(lease -> lease.tables().hasCalledAt());
         for (Pool.Lease lease : leases) {
-            if (lease.tables().hasChangedRows() && !lease.hasVotedAsAt() && !lease.tables().hasCalledAt()
-                    && !(isAt && lease.isMysqlAt())) {
-                writes.incrementAndGet();
+            TableWatch tables = lease.tables();
+            if (lease.hasVotedAsAt() || tables.hasCalledAt() || isAt && lease.isMysqlAt()) {
+                tables.checkNotifications("an AT branch");
+            } else if (tables.hasChangedRows()) {
+                work.writes++;
+            } else if (lease.isPostgresql() ? (isAt || tables.hasCalledRoutine()) && !tables.hasOnlyEmptyQueries()
+                    : tables.hasCalledRoutine()) {
+                work.others++;
             }
         }
-        if (isConfirmed && writes.get() != writesAtBegin) {
+        if (children.hasWrites() || children.hasAnyStep() || leases.size() < branches.size()) {
+            work.others++;
+        }
+        if (isConfirmed && work.writes != writesAtBegin) {
             jta.reportDoubt(DoubtfulWork.SEPARATE_WRITES, REASON);
-        } else if (isAt && writes.get() != writesAtBegin) {
+        } else if (isAt && work.writes != writesAtBegin) {
             jta.reportListedDoubt(DoubtfulWork.SEPARATE_WRITES, REASON);
+        } else if (isAt && work.others != othersAtBegin) {
+            jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, OTHER_WORK);
         }
     }
 }

@@ -122,7 +122,8 @@ final class Children {
 
     void requireVotes() {
         if (!repetitions.isEmpty()) {
-            throw new AssentException("CONFLICT", repetitions.get(0).getValue() + ", and has not been repeated", null);
+            throw new AssentException("CONFLICT", repetitions.get(0).getValue() + ", and has not been repeated. If that "
+                    + "service does not join, its work may have been committed", null);
         }
         if (!unvoted.isEmpty()) {
             throw new IllegalStateException("a request to another service has not returned a vote, or a step has not ended");

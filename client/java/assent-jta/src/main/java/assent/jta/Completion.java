@@ -382,7 +382,7 @@ final class Completion {
             Pool.Vote vote = branch.lease == null ? Pool.Vote.WROTE : branch.lease.vote(guard, xid, branch.id.bqual());
             (vote == Pool.Vote.WROTE ? writers : vote == Pool.Vote.READ ? readers : serializable).add(branch);
         }
-        atCheck.verify(jta, branches);
+        atCheck.verify(jta, branches, children);
         if (writers.isEmpty() && !readers.isEmpty() && !spansServices()) { // so that an error of its commit is reported
             writers.add(readers.remove(0));
         }
@@ -604,7 +604,7 @@ final class Completion {
         }
         // XAER_RMERR means a rollback, but drivers also wrap the SQLException of a lost connection in it.
         if (Branch.isRollback(code) || code == XAException.XA_HEURRB || code == XAException.XAER_NOTA
-                || code == XAException.XAER_RMERR && e.getCause() == null || state.matches("40(?!003).*|23.*|P0.*")) {
+                || code == XAException.XAER_RMERR && e.getCause() == null || state.matches("40(?!003).*|23.*|P0.*|ZA.*")) {
             return error(XAException.XA_RBROLLBACK, "was rolled back", e);
         }
         return unknown("its only writing resource has not confirmed the commit", e);

@@ -4,6 +4,7 @@ import assent.client.AssentException;
 import assent.client.internal.CallThreads;
 import assent.client.internal.GuardBegin;
 import assent.jta.Statistics.Outcome;
+import assent.jta.internal.DoubtPolicy.Refusal;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.RollbackException;
@@ -58,6 +59,9 @@ final class GlobalTransaction implements Transaction {
     final Set<String> writtenServices = new HashSet<>();
     /** Null unless it is a joined request whose framework reports its route and its transactional methods. */
     Supplier<String> route;
+    /** A client's request to a service that joins, until the interceptor has got it; and that service. */
+    volatile Object unclaimedRequest;
+    private String unclaimedService;
     /** How often an outermost one of those methods has begun or ended, and whether one is running. */
     int boundaries;
     boolean isInMethod;
@@ -186,6 +190,17 @@ final class GlobalTransaction implements Transaction {
                 branch.lease.markCall(kind);
             }
         }
+    }
+
+    /** Both are null at the end. */
+    void replaceUnclaimedRequest(Object next, String service) {
+        if (unclaimedRequest != null && unclaimedRequest != next) {
+            jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, Refusal.NEVER, "a request to " + unclaimedService
+                    + " lacks its transaction, so its work commits by itself. Keep AssentHttpInterceptor among the client's "
+                    + "interceptors, and use no asynchronous client");
+        }
+        unclaimedService = service;
+        unclaimedRequest = next;
     }
 
     /** The checksums of the tables in which any other transaction of a database would miss a write. */
@@ -368,6 +383,7 @@ final class GlobalTransaction implements Transaction {
 
     private void recordEnd(Outcome outcome) {
         stopTimer();
+        replaceUnclaimedRequest(null, null);
         rolledBack = outcome != Outcome.COMMITTED && outcome != Outcome.VOTED && outcome != Outcome.UNKNOWN;
         call.end(outcome == Outcome.COMMITTED);
         jta.statistics().recordEnd(outcome, System.nanoTime() - beginTime);

@@ -421,6 +421,9 @@ final class Pool {
                     vote = Vote.WROTE; // a prepared branch keeps the lock until the caller's end
                 }
             }
+            if (vote == Vote.READ && transaction.completion.isNested() || vote == Vote.READ_SERIALIZABLE) {
+                tables.checkNotifications("a branch without a write");
+            }
             stepChecks.verify(vote == Vote.WROTE);
             tables.verify(vote == Vote.WROTE);
             return vote;
@@ -548,11 +551,14 @@ final class Pool {
             return votedAsAt;
         }
 
-        /** The same for MariaDB and MySQL, at the cost of a round trip. The session may remember an earlier branch. */
+        /** The same for MariaDB and MySQL, at the cost of a round trip. */
         boolean isMysqlAt() throws SQLException {
             try (PreparedStatement statement = session.isMysql()
                     ? session.driver.prepareStatement("select 1 from dual where @assent_at_xid is not null") : null) {
-                return statement != null && session.run(statement, statement::executeQuery).next();
+                if (statement != null && session.run(statement, statement::executeQuery).next()) {
+                    tables.noteAtBranch();
+                }
+                return statement != null && tables.hasCalledAt();
             }
         }
 

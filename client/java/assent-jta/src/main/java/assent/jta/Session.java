@@ -3,7 +3,6 @@ package assent.jta;
 import static assent.jta.internal.Jdbc.LEADING;
 import static assent.jta.internal.Jdbc.createProxy;
 import static assent.jta.internal.Jdbc.forward;
-import static assent.jta.internal.Jdbc.startsWithWrite;
 
 import assent.client.internal.OwnSql;
 import assent.client.internal.RollbackWarnings;
@@ -227,6 +226,9 @@ final class Session implements InvocationHandler {
             rollBack();
         }
         boolean hadBranch = lease != null;
+        if (hadBranch && isMysql() && lease.tables().hasCalledAt()) { // the next borrower would seem to be an AT branch
+            execute("set @assent_at_xid = null");
+        }
         lease = null;
         if (changedBySql || !restorations.isEmpty()) {
             driver.setAutoCommit(true);
@@ -448,9 +450,7 @@ final class Session implements InvocationHandler {
             return branch.execute(text, statement, checked);
         }
         jta.unseenWrites().checkAlone(resource, this, text);
-        if (startsWithWrite(text)) {
-            AtCheck.noteAutoCommit();
-        }
+        AtCheck.noteAutoCommit(text);
         return checked.run();
     }
 

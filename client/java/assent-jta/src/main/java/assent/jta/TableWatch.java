@@ -49,7 +49,8 @@ final class TableWatch {
     /** This too only spares a warning: a query without such a name calls no function that could write. */
     private static final Pattern MAY_CALL = Pattern.compile(
             "(?i)\\b(?!(?:in|any|and|or|not|on|where|from|join|exists|count|sum|min|max|coalesce)\\b)\\w++[`\"]?\\s*+\\(");
-    private static final Pattern BEGINS_AT = Pattern.compile("assent_at_(?:begin|enter)\\b", Pattern.CASE_INSENSITIVE);
+    private static final Pattern BEGINS_AT = Pattern.compile("assent_at[._](?:begin|enter)\\b", Pattern.CASE_INSENSITIVE);
+    private static final Pattern NOTIFY = Pattern.compile("(?i)^\\s*notify\\s|\\bpg_notify\\s*\\(");
     private static final String EXPLICIT_LOCKS = "select from pg_catalog.pg_locks where pid = pg_backend_pid() and (locktype = "
             + "'advisory' or mode in ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock') and locktype = 'relation') "
             + "and current_setting('transaction_read_only') = 'off'";
@@ -89,6 +90,8 @@ final class TableWatch {
     private boolean hasCountedRows;
     private boolean hasMissedRows;
     private boolean hasCalledAt;
+    private boolean hasCalledRoutine;
+    private boolean hasNotified;
     private boolean hasCalledFunction;
     private boolean hasLocked;
     private boolean hasBriefLock;
@@ -142,7 +145,12 @@ final class TableWatch {
         hasTemporaryTable |= session.isMysql() && sql != null && TEMPORARY.matcher(sql).lookingAt();
         hasCountedRows |= changes && !isQuery;
         hasMissedRows |= !changes && transaction.completion.isNested() && Jdbc.startsWithWrite(sql);
-        hasCalledAt = hasCalledAt || session.isMysql() && sql != null && BEGINS_AT.matcher(sql).find();
+        if (!hasCalledAt && sql != null && (session.isMysql() || sql.contains("assent_at.")) && BEGINS_AT.matcher(sql).find()) {
+            noteAtBranch();
+        }
+        hasCalledRoutine = hasCalledRoutine || AtCheck.callsRoutine(sql);
+        hasNotified |= session.isPostgresql() && sql != null && (sql.contains("notify") || sql.contains("NOTIFY"))
+                && NOTIFY.matcher(sql).find();
         if (changes && transaction.completion.isNested()) {
             jta.framework().noteJoinedWrite();
         }
@@ -265,7 +273,25 @@ final class TableWatch {
         }
     }
 
-    /** MariaDB and MySQL: whether a statement has named a procedure that begins an AT branch. */
+    void noteAtBranch() {
+        hasCalledAt = true;
+        AtCheck.noteBegin(transaction);
+    }
+
+    /** Only calls that follow the begin of an AT branch in its thread count. */
+    boolean hasCalledRoutine() {
+        return hasCalledRoutine;
+    }
+
+    /** The branch commits before the decision, because it is {@code what}. */
+    void checkNotifications(String what) {
+        if (hasNotified) {
+            jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, what + " runs NOTIFY at " + resource.name()
+                    + ", which is delivered even if the transaction rolls back. Use the outbox");
+        }
+    }
+
+    /** Whether a statement has named a routine that begins an AT branch, or the session has shown one. */
     boolean hasCalledAt() {
         return hasCalledAt;
     }

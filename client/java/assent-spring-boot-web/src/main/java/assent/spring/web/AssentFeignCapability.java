@@ -1,6 +1,7 @@
 package assent.spring.web;
 
 import assent.jta.AssentPropagation;
+import feign.AsyncClient;
 import feign.Capability;
 import feign.Client;
 import feign.Request;
@@ -33,6 +34,17 @@ public final class AssentFeignCapability implements Capability {
         return (request, options) -> execute(client, request, options);
     }
 
+    /** Its requests cannot join. */
+    @Override
+    public AsyncClient<Object> enrich(AsyncClient<Object> client) {
+        return (request, options, context) -> {
+            if (interceptor.propagation().hasTransaction()) {
+                interceptor.expectRequest(request, request.httpMethod().name(), parse(request.url()));
+            }
+            return client.execute(request, options, context);
+        };
+    }
+
     private Response execute(Client client, Request request, Request.Options options) throws IOException {
         if (!interceptor.mayJoin()) {
             return client.execute(request, options);
@@ -60,7 +72,9 @@ public final class AssentFeignCapability implements Capability {
                     request.charset(), request.requestTemplate()), options);
             Map<String, Collection<String>> received = response.headers();
             call.end(response.status(), name -> find(received, name));
-            return response;
+            return !call.hasWork() || response.body() == null || response.body().isRepeatable() ? response
+                    : response.toBuilder()
+                            .body(call.watchBody(response.body().asInputStream()), response.body().length()).build();
         } catch (IOException | RuntimeException e) {
             call.fail(e);
             if (response != null) {

@@ -1,11 +1,14 @@
 package assent.spring.web;
 
 import assent.jta.AssentPropagation;
+import assent.jta.internal.Jdbc;
 import java.io.IOException;
+import java.io.InputStream;
 import java.lang.System.Logger.Level;
 import java.net.URI;
 import java.util.List;
 import java.util.Locale;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import org.springframework.http.HttpRequest;
@@ -49,7 +52,7 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
         try {
             response = execution.execute(request, body);
             call.end(response.getStatusCode().value(), response.getHeaders()::getFirst);
-            return response;
+            return call.hasWork() ? watchBody(call, response) : response;
         } catch (IOException | RuntimeException e) {
             call.fail(e);
             if (response != null) {
@@ -59,8 +62,30 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
         }
     }
 
+    /** The interface differs between the versions of Spring. */
+    private static ClientHttpResponse watchBody(AssentPropagation.Call call, ClientHttpResponse response) {
+        return Jdbc.createProxy(ClientHttpResponse.class, (self, method, args) -> {
+            try {
+                Object result = method.getName().equals("equals") ? self == args[0] : Jdbc.forward(response, method, args);
+                return result instanceof InputStream body ? call.watchBody(body) : result;
+            } catch (IOException e) {
+                call.fail(e);
+                throw e;
+            }
+        });
+    }
+
+    /** A client has created this request, and may have lost the interceptor. */
+    void expectRequest(Object request, String method, URI uri) {
+        if (!AssentPropagation.isSafe(method) && propagation.hasTransaction() && uri.getScheme() != null
+                && uri.getRawAuthority() != null) {
+            findService(uri).ifPresent(service -> propagation.expectRequest(request, service));
+        }
+    }
+
     /** Null if the request takes no part, or if its {@code header} shows that the client has this interceptor twice. */
     AssentPropagation.Call beginCall(String method, URI uri, byte[] body, String header) {
+        propagation.claimRequest();
         return joins(method, uri) && !propagation.isCalling(header) ? propagation.beginCall(method, uri, body) : null;
     }
 
@@ -72,7 +97,12 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
 
     /** Whether a request of this thread is part of a transaction. */
     boolean joins(String method, URI uri) {
-        if (uri.getScheme() == null || uri.getRawAuthority() == null || !mayJoin()) {
+        if (uri.getScheme() == null || uri.getRawAuthority() == null) { // a later interceptor may add them
+            if (!AssentPropagation.isSafe(method) && propagation.hasTransaction()) {
+                warnOfUnlisted("a relative URL");
+            }
+            return false;
+        } else if (!mayJoin()) {
             return false;
         }
         String origin = formatOrigin(uri);
@@ -91,11 +121,17 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
         }
         boolean isAlias = services.stream().anyMatch(each -> nameLoopback(each).startsWith(nameLoopback(origin) + "/")
                 && !each.startsWith(origin + "/"));
-        if ((isAlias || !AssentPropagation.isSafe(method)) && warnedOrigins.size() < WARNINGS_MAX && warnedOrigins.add(origin)) {
+        if (isAlias || !AssentPropagation.isSafe(method)) {
+            warnOfUnlisted(origin);
+        }
+        return false;
+    }
+
+    private void warnOfUnlisted(String origin) {
+        if (warnedOrigins.size() < WARNINGS_MAX && warnedOrigins.add(origin)) {
             LOG.log(Level.WARNING, "A request to {0} takes no part in the transaction, because its URL is not in "
                     + "assent.propagation.services", origin);
         }
-        return false;
     }
 
     /** Call it after a request that has not joined. {@code refusal} is the header of its response, or null. */
@@ -111,7 +147,11 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
     }
 
     private boolean isListed(URI uri) {
-        return services.stream().anyMatch((formatOrigin(uri) + uri.getPath() + "/")::startsWith);
+        return findService(uri).isPresent();
+    }
+
+    private Optional<String> findService(URI uri) {
+        return services.stream().filter((formatOrigin(uri) + uri.getPath() + "/")::startsWith).findFirst();
     }
 
     AssentPropagation propagation() {

@@ -5,7 +5,11 @@ import java.net.URI;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
+import org.springframework.beans.factory.FactoryBean;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.http.client.ClientHttpRequest;
@@ -13,6 +17,7 @@ import org.springframework.http.client.ClientHttpRequestInitializer;
 import org.springframework.http.client.ClientHttpRequestInterceptor;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
+import org.springframework.util.function.SingletonSupplier;
 import org.springframework.web.client.RestClient;
 import org.springframework.web.client.RestTemplate;
 import org.springframework.web.reactive.function.client.ExchangeFilterFunction;
@@ -30,20 +35,24 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
             findClass("org.springframework.web.reactive.function.client.WebClient") != null;
 
     /** Resolved late, so that the beans behind it are post-processed too. */
-    private final ObjectProvider<AssentHttpInterceptor> interceptor;
+    private final Supplier<AssentHttpInterceptor> interceptor;
+    private final Set<String> factories = ConcurrentHashMap.newKeySet();
     final Observer observer;
 
     /** {@code interceptor} is null if no services are listed. */
     HttpClientPostProcessor(ObjectProvider<AssentHttpInterceptor> interceptor) {
-        this.interceptor = interceptor;
-        this.observer = new Observer(interceptor);
+        this.interceptor = interceptor == null ? null : SingletonSupplier.of(() -> interceptor.getObject());
+        this.observer = new Observer(this.interceptor);
     }
 
     /** Within a transaction, the interceptor lets a request join or reports it. */
-    record Observer(ObjectProvider<AssentHttpInterceptor> interceptor) implements ClientHttpRequestInitializer {
+    record Observer(Supplier<AssentHttpInterceptor> interceptor) implements ClientHttpRequestInitializer {
         @Override
         public void initialize(ClientHttpRequest request) {
             noteRequest(request.getMethod().name(), request::getURI);
+            if (interceptor != null) {
+                interceptor.get().expectRequest(request, request.getMethod().name(), request.getURI());
+            }
         }
 
         /** A warning alone is no reason to replace an application's own class, such as a mock. */
@@ -53,7 +62,7 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
 
         void noteRequest(String method, Supplier<URI> uri) {
             if (SentRequests.isWatched(method)
-                    && (interceptor == null || !interceptor.getObject().propagation().hasTransaction())) {
+                    && (interceptor == null || !interceptor.get().propagation().hasTransaction())) {
                 SentRequests.noteRequest(uri.get());
             }
         }
@@ -61,16 +70,28 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
 
     @Override
     public Object postProcessBeforeInitialization(Object bean, String name) {
+        if (bean instanceof FactoryBean) {
+            factories.add(name);
+        }
         if (bean instanceof RestTemplate template) {
             install(template);
             return template;
         }
         if (TEMPLATE_BUILDER != null && TEMPLATE_BUILDER.isInstance(bean)) { // an application may replace either list
-            Object builder = interceptor == null ? bean : extend(bean, "additionalInterceptors", interceptor.getObject());
-            return extend(builder, "additionalCustomizers", createCustomizer());
+            Object builder = interceptor == null ? bean : extend(bean, "additionalInterceptors", interceptor.get());
+            builder = extend(builder, "additionalCustomizers",
+                    createCustomizer("RestTemplateCustomizer", template -> install((RestTemplate) template)));
+            return interceptor == null ? builder : extend(builder, "additionalRequestCustomizers", createCustomizer(
+                    "RestTemplateRequestCustomizer", request -> observer.initialize((ClientHttpRequest) request)));
         }
         Object processed = HAS_REST_CLIENT ? RestClients.process(bean, observer) : bean;
         return HAS_WEB_CLIENT ? WebClients.process(processed, observer) : processed;
+    }
+
+    /** The product of a factory passes only this method. */
+    @Override
+    public Object postProcessAfterInitialization(Object bean, String name) {
+        return factories.contains(name) && !(bean instanceof FactoryBean) ? postProcessBeforeInitialization(bean, name) : bean;
     }
 
     private static Object extend(Object builder, String method, Object element) {
@@ -78,11 +99,11 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
                 List.of(element));
     }
 
-    private Object createCustomizer() {
-        Class<?> type = findClass(TEMPLATE_BUILDER.getPackageName() + ".RestTemplateCustomizer");
+    private Object createCustomizer(String name, Consumer<Object> customize) {
+        Class<?> type = findClass(TEMPLATE_BUILDER.getPackageName() + "." + name);
         return Proxy.newProxyInstance(type.getClassLoader(), new Class<?>[] {type}, (self, method, args) -> {
             if (method.getName().equals("customize")) {
-                install((RestTemplate) args[0]);
+                customize.accept(args[0]);
                 return null;
             }
             return method.getName().equals("equals") ? self == args[0] : method.invoke(this, args);
@@ -100,7 +121,7 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
         if (interceptor == null) {
             return;
         }
-        AssentHttpInterceptor ours = interceptor.getObject();
+        AssentHttpInterceptor ours = interceptor.get();
         List<ClientHttpRequestInterceptor> all = new ArrayList<>(template.getInterceptors());
         add(all, ours);
         template.setInterceptors(all);
@@ -130,7 +151,7 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
             if (bean instanceof RestClient.Builder builder) {
                 builder.requestInitializer(observer);
                 if (observer.interceptor != null) {
-                    builder.requestInterceptors(all -> add(all, observer.interceptor.getObject()));
+                    builder.requestInterceptors(all -> add(all, observer.interceptor.get()));
                 }
             } else if (bean instanceof RestClient client && observer.needsCopyOf(client)) {
                 return ((RestClient.Builder) process(client.mutate(), observer)).build();
@@ -148,7 +169,7 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
                     return next.exchange(request);
                 }));
                 if (observer.interceptor != null) {
-                    builder.filters(all -> all.add(0, createFilter(observer.interceptor.getObject())));
+                    builder.filters(all -> all.add(0, createFilter(observer.interceptor.get())));
                 }
             } else if (bean instanceof WebClient client && observer.needsCopyOf(client)) {
                 return ((WebClient.Builder) process(client.mutate(), observer)).build();

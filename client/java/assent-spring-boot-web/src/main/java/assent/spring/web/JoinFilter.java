@@ -101,12 +101,12 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
                 joined.rollBack();
                 setVote(joined, response);
             }
-            buffer.copyBodyToResponse();
+            buffer.send();
         } catch (JoinException e) {
             if (joined != null || e.getCause() != null) { // anybody could fill the log with the others
                 LOG.log(Level.WARNING, "A request of another service has failed", e);
             }
-            if (response.isCommitted()) { // by sendError()
+            if (response.isCommitted()) { // through the unwrapped response
                 return;
             }
             response.reset();

@@ -6,6 +6,7 @@ import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
 import java.net.URI;
+import java.util.stream.Stream;
 import org.springframework.web.util.ContentCachingResponseWrapper;
 
 /** The response to a joined request. It is held until the vote, and its status decides what becomes of the request's work. */
@@ -14,6 +15,9 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
 
     private final HttpServletRequest request;
     private final AssentPropagation.Joined joined;
+    /** Those of {@code sendError()}, or 0 and null. */
+    private int errorStatus;
+    private String errorMessage;
 
     JoinedResponse(HttpServletRequest request, HttpServletResponse response, AssentPropagation.Joined joined) {
         super(response);
@@ -33,20 +37,37 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
     }
 
     @Override
-    public void sendError(int status) throws IOException {
+    public void sendError(int status) {
         sendError(status, null);
     }
 
-    /** Spring also sends a success in this way if its {@code @ResponseStatus} has a reason. That would precede the vote. */
+    /** The container would accept no further header. Spring also sends a success in this way, if that has a reason. */
     @Override
-    public void sendError(int status, String message) throws IOException {
-        if (status / 100 == 2) {
-            resetBuffer();
-            setStatus(status);
-        } else if (message == null) {
-            super.sendError(status);
+    public void sendError(int status, String message) {
+        resetBuffer();
+        setStatus(status);
+        errorStatus = status / 100 == 2 ? errorStatus : status;
+        errorMessage = message;
+    }
+
+    @Override
+    public int getStatus() {
+        return errorStatus == 0 ? super.getStatus() : errorStatus;
+    }
+
+    @Override
+    public boolean isCommitted() {
+        return errorStatus != 0 || super.isCommitted();
+    }
+
+    /** Call it when the headers are complete. */
+    void send() throws IOException {
+        if (errorStatus == 0) {
+            copyBodyToResponse();
+        } else if (errorMessage == null) {
+            ((HttpServletResponse) getResponse()).sendError(errorStatus);
         } else {
-            super.sendError(status, message);
+            ((HttpServletResponse) getResponse()).sendError(errorStatus, errorMessage);
         }
     }
 
@@ -81,7 +102,8 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
 
     private void concludeRedirect(int status, JoinedSynchronizations synchronizations) throws JoinException {
         boolean keepsMethod = status >= SC_TEMPORARY_REDIRECT || AssentPropagation.isSafe(request.getMethod());
-        boolean mayBeLogin = (status == SC_FOUND || status == SC_SEE_OTHER) && request.getAttribute(HANDLER) == null;
+        boolean mayBeLogin = (status == SC_FOUND || status == SC_SEE_OTHER) && request.getAttribute(HANDLER) == null
+                || status >= SC_TEMPORARY_REDIRECT && !AssentPropagation.isSafe(request.getMethod()) && namesOwnPath();
         boolean hasWork = joined.hasWork();
         if (hasWork && status == SC_SEE_OTHER && !mayBeLogin) {
             synchronizations.vote();
@@ -95,6 +117,14 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
             setHeader(AssentPropagation.REFUSAL_HEADER, "this redirect may stand for a login or a failure, so the request was "
                     + "rolled back. Respond with 2xx or 303 after a success, or with 307 before any write");
         }
+    }
+
+    /** Whether the redirect leads to another path, and names that of the request in its query. */
+    private boolean namesOwnPath() {
+        String[] location = String.valueOf(getHeader("Location")).replaceAll("(?i)%2f", "/").split("\\?", 2);
+        String own = request.getRequestURI().replaceFirst("/$", "");
+        return location.length > 1 && !location[0].replaceFirst("/$", "").endsWith(own)
+                && Stream.of(location[1].split("&|\\?|%3[Ff]")).anyMatch(value -> value.endsWith(own));
     }
 
     /** Only for a target in this service, because the parameter is a signature. {@code proof} is another one, or null. */
