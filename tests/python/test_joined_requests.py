@@ -86,7 +86,7 @@ def test_a_page_to_which_a_request_is_redirected_does_not_stand_for_its_work(cal
     with pytest.raises(assent.Error, match="login page"), caller.debit():
         http.post(url)
     caller.check_rollback()
-    for target, location, report in (url, "/hook", "logged"), (f"{service.url}/hook", url, ""):
+    for target, location, report in (url, "/hook", "logged"), (f"{service.url}/hook?a=/hook", f"{url}&a=/hook", ""):
         respond_in_turn(service, service.respond(307, Location=location))
         with expect_report(report, "without a write, after a redirect", caplog), caller.debit():
             assert http.post(target).status_code == 200
@@ -95,14 +95,22 @@ def test_a_page_to_which_a_request_is_redirected_does_not_stand_for_its_work(cal
 @for_services("fastapi-psycopg", "django-wsgi")
 def test_an_unknown_path_that_reports_success_is_logged(caller, service, caplog, monkeypatch):
     monkeypatch.setattr(django.core.handlers.exception, "get_exception_response", lambda *_: service.respond(200))
-    message = "has raised HTTPException" if service.engine else "has reached no view"
+    message = "has raised HTTPException" if service.engine else "has reached no handler"
     with expect_report("logged", message, caplog), caller.debit():
         assert caller.http.post("/enveloped").status_code == 200
 
 
+@for_services("fastapi-psycopg")
+def test_a_middleware_that_replays_a_response_is_logged(caller, service, caplog, monkeypatch):
+    for report in "", "logged":
+        with expect_report(report, "has reached no handler", caplog), caller.debit():
+            assert caller.http.post("/hook").status_code == 200
+        monkeypatch.setattr("assent._asgi.call_router", lambda _, *request: service.respond(200)(*request))
+
+
 @pytest.mark.parametrize("library", ["httpx", "async", "requests"])
-@pytest.mark.parametrize("has_written", [False, True])
-def test_a_streamed_body_that_fails_after_the_vote_prevents_the_commit(client, assent_node, library, has_written):
+@pytest.mark.parametrize("has_written, attempts, report", [(False, 2, ""), (True, 1, "logged"), (True, 2, "refused")])
+def test_a_streamed_body_that_fails_after_the_vote(client, assent_node, caplog, library, has_written, attempts, report):
     class Cut(http_server.BaseHTTPRequestHandler):
         def do_POST(self):
             self.send_response_only(200)
@@ -113,23 +121,29 @@ def test_a_streamed_body_that_fails_after_the_vote_prevents_the_commit(client, a
 
     async def read_async():
         async with assent.AsyncClient(assent_node.url) as own, create_http(url, kind=httpx.AsyncClient) as http:
-            async with own.transaction(), http.stream("POST", "/") as response:
-                with pytest.raises(httpx.TransportError):
-                    await response.aread()
+            async with own.transaction():
+                for _ in range(attempts):
+                    async with http.stream("POST", "/") as response:
+                        with pytest.raises(httpx.TransportError):
+                            await response.aread()
 
-    with http_server.HTTPServer(("127.0.0.1", 0), Cut) as server:
-        threading.Thread(target=server.handle_request, daemon=True).start()
+    with http_server.HTTPServer(("127.0.0.1", 0), Cut) as server, contextlib.ExitStack() as stack:
+        threading.Thread(target=server.serve_forever, args=[0.01]).start()
+        stack.callback(server.shutdown)
         url = f"http://127.0.0.1:{server.server_port}"
-        with pytest.raises(assent.Error, match="the response to POST") if has_written else contextlib.nullcontext():
+        with expect_report(report, "done its work", caplog):
             if library == "async":
                 asyncio.run(read_async())
             elif library == "httpx":
-                with client.transaction(), create_http(url) as http, http.stream("POST", "/") as response:
-                    pytest.raises(httpx.TransportError, response.read)
+                with client.transaction(), create_http(url) as http:
+                    for _ in range(attempts):
+                        with http.stream("POST", "/") as response:
+                            pytest.raises(httpx.TransportError, response.read)
             else:
                 with client.transaction(), assent.requests.intercept(requests.Session(), url, key=KEY) as http:
                     http.trust_env = False
-                    pytest.raises(requests.RequestException, http.post(url, stream=True).json)
+                    for _ in range(attempts):
+                        pytest.raises(requests.RequestException, http.post(url, stream=True).json)
 
 
 @for_services("fastapi-psycopg")
@@ -247,6 +261,23 @@ def test_a_request_that_has_left_work_is_not_repeated(client, trace):
     with create_http("http://bank", transport=httpx.MockTransport(respond), follow_redirects=True) as http:
         with pytest.raises(assent.Error, match="307 after it had begun its work"), client.transaction() as tx:
             http.post("/")
+
+
+@for_services("fastapi-psycopg", "fastapi-pymysql")
+@pytest.mark.parametrize("order", ["wrr", "rwr", "rrw", "rrrw"])
+def test_sessions_that_have_only_read_may_stay_open(caller, service, order):
+    def work(_):
+        for turn in order:
+            kept.append(orm.Session(service.engine))
+            account = kept[-1].get(Account, caller.account)
+            if turn == "w":
+                account.balance = 125
+                kept[-1].commit()
+
+    service.then, kept = work, []
+    with caller.debit():
+        caller.http.post("/hook")
+    assert caller.read_balances() == (75, 125)
 
 
 @for_services("fastapi-psycopg", "fastapi-asyncpg", "fastapi-pymysql")

@@ -231,6 +231,7 @@ FAITHFUL = [(BERLIN, datetime.datetime), (datetime.timedelta(days=-3, microsecon
             (Order(Price="1.10"), Order), ((1, "a"), tuple[int, str]), ((1,), tuple[int]), ((ID, ID), tuple[uuid.UUID, ...]),
             ({1, 2}, set[int]), (Point(Decimal(1)), Point), ({"id": ID}, Row), ("a", typing.Literal["a"]),
             ({"a": [1, 1.0, None]}, typing.Any), (ID, typing.NewType("Id", uuid.UUID)),
+            ({True: 1, False: 2}, dict[bool, int]), ({0.1: 1}, dict[float, int]), ({None: 1, 2: 3}, dict[int | None, int]),
             ({("a", NOW.date()): 1}, dict[tuple[str, datetime.date], int]), ({Point(Decimal(1)): 1}, dict[Point, int])]
 CHANGING = [(Decimal(1), typing.Any), (ID, str), ("1", int), (True, int), (1.5, int), (19.9, Decimal), (None, int),
             ({1: 2}, dict), (float("nan"), float), ("\ud800", str), (NOW, datetime.date), (Colour.RED, str), (b"a", bytes),
@@ -318,6 +319,13 @@ def test_a_deployment_that_reorders_a_type_gets_no_wrong_value(sqlite, monkeypat
     declaration.load_arguments, side = load_in_later_release, old(5, 0) if make is collections.namedtuple else old.debit
     with pytest.raises(assent.Error, match="credit in the place of debit") if is_refused else contextlib.nullcontext():
         assent.testing.check_steps(lambda: step({side}), lambda: sqlite.run("select id from account"))
+
+
+def test_two_types_may_have_the_same_name():
+    values = [enum.Enum("Status", "pending paid").pending, enum.Enum("Status", "paid pending").paid]
+    _values.check_names(values, _values.store_names(values)[_values.NAMES])
+    with pytest.raises(_values.Mismatch):
+        _values.check_names(values[1], _values.store_names(values[0])[_values.NAMES])
 
 
 @pytest.mark.parametrize("kind, is_logged", [

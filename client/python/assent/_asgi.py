@@ -235,7 +235,7 @@ class JoinMiddleware:
                 raise
             start: Message = next((message for message in messages if "status" in message), {"status": 500})
             location = Headers(raw=list(start.get("headers", ()))).get("location", "")
-            route = getattr(scope.get("route"), "path", "without a route")
+            route = getattr(scope.get("route"), "path", "without a route" if "endpoint" in scope else "")
             await self._run(joined.finish(start["status"], location, route, is_required))
         except Refused as refusal:
             if not joined.headers:  # the handler's own

@@ -11,7 +11,7 @@ import re
 import threading
 import types
 import typing
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Mapping, Sequence
 from typing import Any
 
 from . import _values
@@ -285,7 +285,7 @@ class Declaration:
         return self.store_value("its result", result, self._list_types(RESULT))
 
     def load_arguments(
-        self, op: str, stored: Mapping[str, Any], is_committed: bool, names: Mapping[str, str] | None = None
+        self, op: str, stored: Mapping[str, Any], is_committed: bool, names: Collection[str] = ()
     ) -> dict[str, Any]:
         """`stored` has the arguments, and the result if it is known.  An earlier deployment may have written it."""
         callback, loaded = self.callbacks[op], dict[str, Any]()
@@ -298,7 +298,7 @@ class Declaration:
             elif name in stored:
                 try:
                     loaded[name] = _values.load(stored[name], self._find_type(callback, name))
-                    _values.check_names(loaded[name], names or {})
+                    _values.check_names(loaded[name], names)
                 except _values.Mismatch as mismatch:
                     raise Error("INVALID", f"{callback.name} cannot take the stored {name}: {mismatch}") from mismatch
             elif parameter.default is EMPTY:

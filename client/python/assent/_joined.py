@@ -61,6 +61,10 @@ NO_CHANGE = (
     "the joined request {} requires a transaction and reports success, but has changed no row in it, so its caller "
     "commits alone: decline with an error status, and write only through the joined engines or aliases"
 )
+NO_HANDLER = (
+    "a joined request has reached no handler but reports success, so its caller commits alone: check the caller's "
+    "path, and let it pass a cache of responses, whose work may have been rolled back"
+)
 REPEATED = (
     "this request has been delivered before, so an HTTP client or proxy has probably retried it, as after a 503 or a "
     "timeout: turn that off, and repeat the caller's transaction instead"
@@ -170,11 +174,16 @@ class JoinedRequest:
         elif is_required and not scope.has_declared_work and not has_later_work:
             message = NO_CHANGE
         else:
+            if not route and not scope.has_declared_work and not has_later_work:
+                warn_once(NO_HANDLER)
             return
         self.tx._tables.report(message.format(f"{self._request.method} {route}"), may_refuse=False)
 
     async def finish(self, status: int, location: str, route: str, is_required: bool) -> None:
-        """Vote for a successful response, and roll back for any other.  Raises Refused if the vote fails."""
+        """Vote for a successful response, and roll back for any other.  Raises Refused if the vote fails.
+
+        `route` is empty if the request has reached no handler.
+        """
         assert self.tx is not None
         is_success = 200 <= status < 300 or status == NOT_MODIFIED
         if not is_success and not self._has_redirected_after_work(status, location):

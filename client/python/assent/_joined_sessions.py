@@ -191,6 +191,17 @@ class Binding:
         watch = find_watch(session.get_transaction())
         return has_pending_changes(session) or (watch is not None and any(map(watch.has_written, used)))
 
+    def _close_inner_readers(self) -> None:
+        """Only its end moves the savepoint of the session that waits behind the work that has been committed since."""
+        for connection, turns in self._turns.items():
+            for turn in reversed(turns[1:]):
+                session, used = turn.session, self._sessions[turn.session]
+                if used != {connection} or self._has_uncommitted_changes(session, used):
+                    break
+                if watch := find_watch(session.get_transaction()):
+                    watch.end()
+                session.close()
+
     async def detach(self, kind: type[BaseException] | None, *exception: object) -> None:
         """A session that is still open is closed.  Its changes would be lost if something committed it later."""
         del bindings[self.tx]
@@ -202,6 +213,8 @@ class Binding:
             for member in self.tx._members:
                 if member.local.handle.sync_connection is connection:
                     await member.local.database.discard()
+        if kind is None and not in_use and any(turns[1:] for turns in self._turns.values()):
+            await call(is_async, self._close_inner_readers)
         for session, used in list(self._sessions.items()) if kind is None and not in_use else ():
             if await call(is_async, functools.partial(self._has_uncommitted_changes, session, used)):
                 self.tx._fail(LEFT_OPEN)

@@ -3,8 +3,8 @@
 import contextlib
 import secrets
 import time
-from collections.abc import AsyncIterator, Callable, Iterator, MutableMapping, Sequence
-from typing import Any, NamedTuple, TypeVar
+from collections.abc import Iterator, MutableMapping, Sequence
+from typing import NamedTuple
 
 import httpx
 
@@ -43,7 +43,6 @@ from ._transaction import BaseTransaction
 from ._unseen_writes import TABLES_HEADER
 
 Headers = MutableMapping[str, str]
-T = TypeVar("T")
 
 # Of a request in a transaction without a timeout.  It ends with the request's vote.
 TIMEOUT_MS = 60_000
@@ -51,6 +50,10 @@ REDIRECTS = (301, 302, 303, 307, 308)
 UNDONE_TWICE = (
     "a compensation sends a request to a listed service.  The step's own requests were part of the transaction, and "
     "are undone already: remove this request, or send both in assent.outside()"
+)
+CUT_BODY = (
+    "the body of a response has failed after its request had done its work, and that work commits: let the exception "
+    "leave the transaction, unless the request may count as done"
 )
 IDLE_TARGET = (
     "{} has reported success without a write, after a redirect from another path.  If it is a login or error page, the "
@@ -121,29 +124,14 @@ class ServiceCall:
 
     @contextlib.contextmanager
     def watch_body(self) -> Iterator[None]:
-        """The application takes the failure of a streamed body for that of the request, and may repeat it."""
+        """The application may take the failure of a streamed body for that of the request."""
         try:
             yield
-        except Exception as error:
-            last = self._find_last()
-            if last._has_work:
-                self._tx._fail(f"the response to {last._name} has failed with {type(error).__name__}")
+        except Exception:
+            if (last := self._find_last())._has_work:
+                self._tx._unrepeatable.append(last._message.identify())
+                self._tx._scope.warn_before_commit(CUT_BODY)
             raise
-
-    def wrap_reader(self, read: Callable[..., Iterator[T]]) -> Callable[..., Iterator[T]]:
-        def read_watched(*args: Any, **options: Any) -> Iterator[T]:
-            with self.watch_body():
-                yield from read(*args, **options)
-
-        return read_watched
-
-    def wrap_async_reader(self, read: Callable[..., AsyncIterator[T]]) -> Callable[..., AsyncIterator[T]]:
-        async def read_watched(*args: Any, **options: Any) -> AsyncIterator[T]:
-            with self.watch_body():
-                async for chunk in read(*args, **options):
-                    yield chunk
-
-        return read_watched
 
     async def check(self, status: int, headers: Headers) -> OutcomeUnknown | None:
         """Return the error to raise in place of the response.  Only the first response counts."""
@@ -168,7 +156,12 @@ class ServiceCall:
             return None
         failure = f"{self._name} has responded with {status}" + (f": {refusal}" if refusal else "")
         location = headers.get("Location", "") if status in REDIRECTS else ""
-        if status in KEEPS_METHOD and self._has_moved(location) and names_path(location, [self._message.url.path]):
+        own = self._message.url
+        if (
+            status in KEEPS_METHOD
+            and self._has_moved(location)
+            and names_path(location, [own.path], own.query.decode())
+        ):
             failure += ", and seems to lead to a login page"
         elif (status == 401 or location) and not vote and not refusal:
             with contextlib.suppress(Error, httpx.InvalidURL):
@@ -279,6 +272,8 @@ class Services:
             elif may_write and isinstance(scope, Spawned):
                 scope.check_request(name)
             return None
+        if tx._unrepeatable and message.identify() in tx._unrepeatable:
+            raise tx._fail(f"a {method} has done its work before its response failed: repeat the entire transaction")
         call = ServiceCall(tx, message, repeated)
         if repeated is not None:
             repeated.replace(call)

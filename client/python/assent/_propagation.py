@@ -131,9 +131,10 @@ def verify_invitation(request: Request, keys: Sequence[bytes]) -> Invitation:
     return Invitation(xid, urllib.parse.unquote(parent), incarnation, int(timeout_ms))
 
 
-def names_path(location: str, paths: Collection[str]) -> bool:
-    """Whether the query of a redirect names one of the request's paths, as that to a login page does."""
-    named = (unquote(value.partition("?")[0]) for _, value in parse_qsl(location.partition("?")[2]))
+def names_path(location: str, paths: Collection[str], query: str = "") -> bool:
+    """Whether a redirect adds one of the request's paths to its `query`, as that to a login page does."""
+    added = {*parse_qsl(location.partition("?")[2])} - {*parse_qsl(query)}
+    named = (unquote(value.partition("?")[0]) for _, value in added)
     return any(one.endswith(tuple(paths)) for one in named)
 
 

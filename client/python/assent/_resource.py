@@ -27,6 +27,11 @@ select current_user::text, current_database()::text,
     not exists (select from pg_catalog.pg_database where datname = ?::text and datname <> current_database()),
     {POSTGRESQL_SERVER}
 """
+# A missing privilege would fail the transaction.
+PRIVILEGES = """
+select pg_catalog.has_function_privilege('pg_catalog.pg_control_system()', 'execute'),
+    pg_catalog.has_table_privilege(pg_catalog.to_regclass(?::text), 'select')
+"""
 OTHER_DATABASE = (
     "this connection leads to another server or database than the one that is registered as {}, so the cluster could "
     "neither finish nor undo its branch: correct the address or the registration"
@@ -57,26 +62,30 @@ async def check_kind(transport: Transport, name: str, database: Database) -> Non
 
 
 async def has_identity(database: Database, table: str, identity: str) -> bool:
-    """On MariaDB and MySQL.  Also true if the account may not read the table."""
+    """On MariaDB and MySQL also true if the account may not read the table."""
     try:
-        return (
-            await database.execute(f"select identity from {table} where id = 1 and identity = ?", identity) is not None
-        )
+        return bool(await database.execute(f"select 1 from {table} where id = 1 and identity = ?", identity))
     except Exception as error:
-        if read_error_code(error) not in (*ER_DENIED, *ER_UNUSABLE, ER_NO_DB_ERROR):
+        if database.HAS_SETTINGS or read_error_code(error) not in (*ER_DENIED, *ER_UNUSABLE, ER_NO_DB_ERROR):
             raise
         return read_error_code(error) not in (*MISSING_TABLE, ER_NO_DB_ERROR)
 
 
-async def is_registered_database(database: Database, resource: Mapping[str, Any]) -> bool:
+async def is_registered_database(database: Database, resource: Mapping[str, Any]) -> bool | None:
+    """None if only its location differs, as after a restore."""
+    if not (identity := resource.get("identity")):
+        return True
     if database.HAS_SETTINGS:
-        sql = f"select 1 where {POSTGRESQL_LOCATION} = cast(? as text)"
-        return not resource.get("location") or await database.execute(sql, resource["location"]) is not None
-    if not resource.get("identity") or await has_identity(database, IDENTITY_TABLE, resource["identity"]):
+        may_locate, may_identify = await database.execute(PRIVILEGES, IDENTITY_TABLE) or (False, False)
+        sql, location = f"select 1 where {POSTGRESQL_LOCATION} = cast(? as text)", resource.get("location")
+        if not may_locate or not location or await database.execute(sql, location):
+            return True
+        return await has_identity(database, IDENTITY_TABLE, identity) if may_identify else None
+    if await has_identity(database, IDENTITY_TABLE, identity):
         return True
     sql = "select table_schema from information_schema.tables where table_name = ?"
     for (schema,) in await database.fetch(sql, IDENTITY_TABLE) if database.prepared_id else ():  # XA is server-wide
-        if await has_identity(database, f"`{schema.replace('`', '``')}`.{IDENTITY_TABLE}", resource["identity"]):
+        if await has_identity(database, f"`{schema.replace('`', '``')}`.{IDENTITY_TABLE}", identity):
             return True
     return False
 
@@ -89,8 +98,8 @@ async def check_database(transport: Transport, name: str, database: Database, se
         return
     if not await is_registered_database(database, resource):
         transport.resources.pop(name, None)  # it may have moved
-        if not await is_registered_database(database, await fetch_resource(transport, name)):
-            if not database.prepared_id:
+        if not (finding := await is_registered_database(database, await fetch_resource(transport, name))):
+            if finding is False and not database.prepared_id:
                 raise Error("INVALID", OTHER_DATABASE.format(name))
             warn_once(OTHER_DATABASE.format(name))
     if len(verified) >= VERIFIED_MAX:

@@ -14,7 +14,7 @@ import json
 import os
 import re
 import urllib.parse
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
 
 from . import _values
@@ -528,7 +528,7 @@ class Steps:
             payload, kept = (body["payload"], body["result"]) if "resultKind" in body else (body, None)
             stored, context = dict(payload["arguments"]), dict(payload.get("context", {}))
             stored |= {RESULT: kept["value"]} if kept is not None else {}
-            names = {**payload.get(_values.NAMES, {}), **(kept or {}).get(_values.NAMES, {})}
+            names = {*payload.get(_values.NAMES, ()), *(kept or {}).get(_values.NAMES, ())}
         except (ValueError, LookupError, TypeError) as error:
             raise Error("INVALID", f"the payload is not that of a call of the step {declaration.name}") from error
         if payload.get("confirms") is ("confirm" not in declaration.callbacks):
@@ -653,7 +653,7 @@ def bind_arguments(declaration: Declaration, args: Sequence[Any], options: Mappi
 
 
 async def invoke(
-    declaration: Declaration, op: str, work: Work, stored: Mapping[str, Any], names: Mapping[str, str] | None = None
+    declaration: Declaration, op: str, work: Work, stored: Mapping[str, Any], names: Collection[str] = ()
 ) -> None:
     callback = declaration.callbacks[op]
     call = functools.partial(

@@ -118,6 +118,7 @@ class BaseTransaction:
         self._committers: list[Member] = []  # the members in that order
         self._has_children = False
         self._unvoted: dict[object, str] = {}  # the children that the commit needs, each with the error of its absence
+        self._unrepeatable: list[object] = []  # the requests whose bodies have failed after their votes
         self._escape = ""  # why a rollback may not undo everything
         self._steps: list[Execution] = []  # those of this process, in the order of their registration
         self._needs_restoring = False  # an AT branch may have committed

@@ -35,6 +35,7 @@ FOLD = "fold"
 # The members of a pydantic model that has unset fields.  Their values are stored too, because a default may vary.
 MODEL, UNSET = "assent.model", "assent.unset"
 NAMES = "names"
+BOOLEANS = {"False": False, "True": True}
 
 
 class Mismatch(ValueError):
@@ -121,17 +122,18 @@ def walk_numbers(value: Any) -> collections.abc.Iterator[tuple[type, str, str]]:
         yield from ((type(part), f"{type(part).__name__}.{key}", name) for key, name in names if type(key) is int)
 
 
-def store_names(value: Any) -> dict[str, dict[str, str]]:
-    """The member of a step's payload or result that `check_names()` needs."""
-    names = {key: name for _, key, name in walk_numbers(value)}
+def store_names(value: Any) -> dict[str, list[str]]:
+    """The member of a step's payload or result that `check_names()` needs.  Two types may have the same name."""
+    names = sorted({f"{key} {name}" for _, key, name in walk_numbers(value)})
     return {NAMES: names} if names else {}
 
 
-def check_names(loaded: Any, names: collections.abc.Mapping[str, str]) -> None:
+def check_names(loaded: Any, names: collections.abc.Collection[str]) -> None:
     """Another release may have reordered the members of a type.  To rename one changes nothing."""
     for kind, key, name in walk_numbers(loaded) if names else ():
-        if (old := names.get(key, name)) != name and getattr(kind, old, own := getattr(kind, name)) is not own:
-            raise Mismatch(f"{kind.__name__} has {name} in the place of {old}: restore the order of its members")
+        for old_key, _, old in (one.partition(" ") for one in names) if f"{key} {name}" not in names else ():
+            if old_key == key and getattr(kind, old, own := getattr(kind, name)) is not own:
+                raise Mismatch(f"{kind.__name__} has {name} in the place of {old}: restore the order of its members")
 
 
 def dump_model(value: Any) -> Any:
@@ -243,7 +245,10 @@ def load_key(key: str, kind: Any) -> Any:
         return load(next((one.value for one in list[Any](kind) if str(one.value) == key), key), kind)
     if (typing.get_origin(kind) or kind) is tuple or hasattr(kind, "_fields"):
         return load(json.loads(key), kind)
-    return load(int(key) if kind is int else key, kind)
+    members = [one for one in typing.get_args(kind) if one not in (type(None),)]
+    if typing.get_origin(kind) in (typing.Union, types.UnionType) and len(members) == 1 and members[0] is not str:
+        return None if key == "None" else load_key(key, members[0])
+    return load(kind(key) if kind in (int, float) else BOOLEANS.get(key) if kind is bool else key, kind)
 
 
 def load_fields(data: dict[str, Any], kind: Any, arguments: tuple[Any, ...] = ()) -> dict[str, Any]:

@@ -26,8 +26,8 @@ from ._django_hooks import replace_method
 from ._handler import FinalResponse, Handler, wrap_view
 from ._handler_scope import HandlerScope, get_handler_scope, watch_asgi_call, watch_call, watch_wsgi_call
 from ._joined import JoinedRequest, Stack, record_exception
-from ._propagation import REFUSAL_HEADER, SAFE_METHODS, TRANSACTION_HEADER, RequiredPaths, read_keys
-from ._scope import Scope, Surroundings, background, check_strict, current, enter_scope, install_hooks, warn_once
+from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths, read_keys
+from ._scope import Scope, Surroundings, background, check_strict, current, enter_scope, install_hooks
 from ._step_databases import DjangoAlias
 from ._steps import PATH, Steps
 from ._unseen_writes import check_policy
@@ -35,11 +35,6 @@ from ._unseen_writes import check_policy
 __all__ = ["JoinMiddleware", "participant", "read_request", "saga_step", "tcc_step"]
 
 F = TypeVar("F", bound=Callable[..., Any])
-
-_NO_VIEW = (
-    "a joined request has reached no view but reports success, so its caller commits: check the caller's path, and let "
-    "handler404 and the middleware keep an error status"
-)
 
 
 def _convert_request(request: HttpRequest, body: bytes) -> Request:
@@ -304,9 +299,7 @@ class JoinMiddleware:
             except BaseException as error:
                 run(joined.roll_back(error))
                 raise
-            route = f"/{getattr(request.resolver_match, 'route', '')}"
-            if request.resolver_match is None and response.status_code < 300 and request.method not in SAFE_METHODS:
-                warn_once(_NO_VIEW)
+            route = "" if request.resolver_match is None else f"/{request.resolver_match.route}"
             run(joined.finish(response.status_code, response.get("Location", ""), route, is_required))
         except Refused as refusal:  # Django has turned those of the view into responses
             response = _refuse(str(refusal), refusal.status)

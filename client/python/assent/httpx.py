@@ -1,6 +1,6 @@
 """Requests to other services whose work commits or rolls back with the caller's transaction."""
 
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
 from typing import Any, TypeVar
 
 import httpx
@@ -17,6 +17,26 @@ C = TypeVar("C", httpx.Client, httpx.AsyncClient)
 _SEND_ONE = "_send_single_request"
 if not hasattr(httpx.Client, _SEND_ONE) or not hasattr(httpx.AsyncClient, _SEND_ONE):
     raise ImportError(f"assent does not support httpx {httpx.__version__}: Client.{_SEND_ONE} is missing")
+
+
+class _WatchedStream(httpx.SyncByteStream, httpx.AsyncByteStream):
+    def __init__(self, call: ServiceCall, stream: Any) -> None:
+        self._call, self._stream = call, stream
+
+    def __iter__(self) -> Iterator[bytes]:
+        with self._call.watch_body():
+            yield from self._stream
+
+    async def __aiter__(self) -> AsyncIterator[bytes]:
+        with self._call.watch_body():
+            async for chunk in self._stream:
+                yield chunk
+
+    def close(self) -> None:
+        self._stream.close()
+
+    async def aclose(self) -> None:
+        await self._stream.aclose()
 
 
 def _describe(request: httpx.Request) -> Message:
@@ -44,7 +64,7 @@ def intercept(client: C, services: Sequence[str] | str | None = None, *, key: Ke
                 response.close()
                 raise error
             if options.get("stream"):
-                response.iter_raw = call.wrap_reader(response.iter_raw)
+                response.stream = _WatchedStream(call, response.stream)
             return response
 
         async def send_async(request: httpx.Request, **options: Any) -> Any:
@@ -58,7 +78,7 @@ def intercept(client: C, services: Sequence[str] | str | None = None, *, key: Ke
                 await response.aclose()
                 raise error
             if options.get("stream"):
-                response.aiter_raw = call.wrap_async_reader(response.aiter_raw)
+                response.stream = _WatchedStream(call, response.stream)
             return response
 
         return send_async if isinstance(client, httpx.AsyncClient) else send

@@ -1,7 +1,7 @@
 """The same as `assent.httpx` for a session of the package `requests`."""
 
 import functools
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, TypeVar, cast
 
 import httpx
@@ -46,6 +46,11 @@ def _check(listed: Services, call: ServiceCall, response: Any, **_: object) -> r
     return cast(requests.Response, response)
 
 
+def _read_body(call: ServiceCall, read: Callable[..., Iterator[Any]], /, *args: Any, **options: Any) -> Iterator[Any]:
+    with call.watch_body():
+        yield from read(*args, **options)
+
+
 def intercept(session: S, services: Sequence[str] | str, *, key: Key | None = None) -> S:
     """Make the requests that `session` sends within a transaction part of it.  Returns `session`.
 
@@ -64,7 +69,7 @@ def intercept(session: S, services: Sequence[str] | str, *, key: Key | None = No
         with call:
             response = _check(listed, call, forward(request, **options))
         if options.get("stream"):
-            vars(response)["iter_content"] = call.wrap_reader(response.iter_content)
+            vars(response)["iter_content"] = functools.partial(_read_body, call, response.iter_content)
         return response
 
     def read_state() -> object:
