@@ -218,7 +218,7 @@ def check_outcomes(chain):
                for via in (*clients, "future", "unknown-client")),
              ({"via": "feign", "mode": "missing"}, UNCHANGED, [rolled_back, "/last/credit has responded with 404"]),
              ({"via": "feign", "to": "plain/credit"}, UNCHANGED, [heuristic]),
-             *(({"via": via, "to": "last/credit", "mode": "cut"}, UNCHANGED, [rolled_back, "/last/credit has failed"])
+             *(({"via": via, "to": "last/credit", "mode": "cut"}, UNCHANGED, [rolled_back, "has done its work before"])
                for via in ("template", "template-builder", "feign")),
              ({"to": "last/credit", "mode": "gateway"}, UNCHANGED, [heuristic]),
              ({"to": "last/lookup"}, (-3, 0, 1, 0), ["committed"]),
@@ -250,7 +250,7 @@ def check_outcomes(chain):
 
 def check_lost_interceptors(chain):
     for via, service in ("both-replaced", "last"), ("cleared", "plain"), ("async-feign", "first"):
-        warning, log = f"/{service}/ lacks its transaction", chain.servers.folder / "first.log"
+        warning, log = f"/{service}/ was never sent, or lacks", chain.servers.folder / "first.log"
         assert warning not in log.read_text(encoding="utf-8")
         assert chain.run(chain.create_transfer(), to=f"{service}/nothing", via=via) == "committed"
         assert warning in log.read_text(encoding="utf-8"), via

@@ -25,6 +25,7 @@ import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.List;
 import java.util.Map;
+import java.util.Properties;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -35,6 +36,7 @@ import java.util.function.Consumer;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import javax.sql.DataSource;
+import org.hibernate.Hibernate;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.api.function.Executable;
@@ -51,6 +53,7 @@ import org.springframework.core.NestedExceptionUtils;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.core.PreparedStatementCallback;
 import org.springframework.jdbc.core.StatementCallback;
+import org.springframework.jdbc.datasource.AbstractDriverBasedDataSource;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
@@ -518,6 +521,34 @@ class EscapeTest {
         assertEquals(List.of(usesOwn ? 1L : 0L, 2L), World.balances(account));
     }
 
+    @Test
+    void aTransactionThatTheApplicationBeginsItselfIsWatchedToo(CapturedOutput output) throws Exception {
+        try (ConfigurableApplicationContext context = start(addHikari(POSTGRESQL, false, true))) {
+            DataSource own = context.getBean("own", DataSource.class);
+            TransactionManager manager = context.getBean(TransactionManager.class);
+            manager.begin();
+            new TransactionTemplate(new JdbcTransactionManager(own)).executeWithoutResult(s -> World.add(own, account, 1));
+            manager.rollback();
+            assertFalse(FLAG.matcher(output.getAll()).find());
+            manager.begin();
+            World.add(own, account, 1);
+            manager.rollback();
+            assertFlagged(output);
+        }
+    }
+
+    @Test
+    void aUnitOnARouterOfAnotherKindCausesAWarning(CapturedOutput output) {
+        start(context -> context.registerBean(EntityManagerFactory.class, () -> Transfers.createUnit(
+                factory -> factory.setJtaDataSource(new AbstractDriverBasedDataSource() {
+                    @Override
+                    protected Connection getConnectionFromDriver(Properties ignored) throws SQLException {
+                        return context.getBean(key.get(), DataSource.class).getConnection();
+                    }
+                }), Map.of()))).close();
+        assertTrue(output.getAll().contains("Extend AbstractRoutingDataSource"));
+    }
+
     private void addRouter(GenericApplicationContext context) {
         context.registerBean("router", Router.class, () -> {
             Router router = new Router();
@@ -548,7 +579,7 @@ class EscapeTest {
     }
 
     @Test
-    void hibernateWritesAnEntityOnlyToItsOrigin() throws Exception {
+    void hibernateWritesAnEntityOnlyToItsOrigin(CapturedOutput output) throws Exception {
         int other = World.openAccount(POSTGRESQL);
         try (ConfigurableApplicationContext context = start(c -> {
             addRouter(c);
@@ -559,8 +590,11 @@ class EscapeTest {
                     SharedEntityManagerCreator.createSharedEntityManager(context.getBean(EntityManagerFactory.class));
             Account created = new Account();
             created.id = other;
+            Account absent = new Account();
+            absent.id = -other;
             for (Runnable wrong : List.<Runnable>of(() -> entities.find(Account.class, account).balance -= 5,
-                    () -> entities.remove(entities.find(Account.class, account)), () -> entities.persist(created))) {
+                    () -> entities.remove(entities.find(Account.class, account)), () -> entities.persist(created),
+                    () -> entities.merge(absent))) {
                 assertRefused("has changed its target", () -> run(context, () -> {
                     key.set("bank-a");
                     wrong.run();
@@ -588,6 +622,16 @@ class EscapeTest {
                 key.set("bank-b");
                 entities.find(Account.class, account).balance += 1;
             });
+            for (String later : List.of("bank-a", "replica", "bank-b")) {
+                run(context, () -> {
+                    key.set("bank-a");
+                    entities.find(Account.class, other);
+                    Account lazy = entities.getReference(Account.class, account);
+                    key.set(later);
+                    Hibernate.initialize(lazy);
+                });
+                assertEquals(later.equals("bank-b"), output.getAll().contains("before a lazy association was loaded"), later);
+            }
         }
         assertEquals(List.of(-5L, 7L), World.balances(account));
         assertEquals(1, World.balance(POSTGRESQL, other));

@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import assent.jta.AssentPropagation;
 import assent.jta.AssentPropagation.UnseenWritePolicy;
+import assent.jta.DoubtfulWork;
 import assent.jta.internal.Jdbc;
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
@@ -33,6 +34,7 @@ import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.web.client.RestTemplate;
 
 /** A joined request commits later than its methods end. It has the rows that it would have alone, or it is reported. */
 record LateCommitChecks(Service s) {
@@ -60,6 +62,7 @@ record LateCommitChecks(Service s) {
         }
         checkMonitor();
         checkOpenMethods();
+        checkReplays();
         checkPostCommitListeners();
         AssentPropagation propagation = new AssentPropagation(s.jta, List.of(Service.KEY));
         propagation.setUnseenWritePolicy(UnseenWritePolicy.REFUSE);
@@ -110,13 +113,14 @@ record LateCommitChecks(Service s) {
             s.stock.load(id).balance += 10;
             s.stock.add(id, 10, Way.JPA);
         });
-        compare(0, id -> {
+        List<String> warnings = collectWarnings("assent.spring", "This may be", () -> compare(0, id -> {
             Shop.Account saved = s.stock.load(id);
             saved.balance += 10;
             s.run(true, () -> SharedEntityManagerCreator.createSharedEntityManager(s.context.getBean(EntityManagerFactory.class))
                     .merge(saved));
             s.stock.add(id, -10, Way.JPA);
-        });
+        }));
+        assertEquals(List.of(), warnings);
         int account = openAccount(s.database);
         join(() -> { // it relies on the request's transaction
             Shop.Account earlier = s.stock.load(account);
@@ -139,6 +143,19 @@ record LateCommitChecks(Service s) {
         }));
         assertWarns(s, null, () -> s.run(true, job));
         assertWarns(s, "tries a lock", () -> s.run(true, () -> List.of(job, job).forEach(Shop::run)));
+    }
+
+    private void checkReplays() {
+        s.jta.setIntendedWork(Set.of());
+        try {
+            for (String query : List.of("", "?replay=1")) {
+                assertEquals(!query.isEmpty(), collectWarnings("assent.jta", "This may be", () -> s.run(true,
+                        () -> s.context.getBean(RestTemplate.class).postForEntity(s.url + "/run/0" + query, null, String.class)))
+                        .toString().contains("a filter or interceptor reports success"));
+            }
+        } finally {
+            s.jta.setIntendedWork(Set.of(DoubtfulWork.FAILED_REQUESTS));
+        }
     }
 
     private void checkOpenMethods() {

@@ -34,6 +34,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.Supplier;
@@ -229,6 +230,20 @@ class ParticipantTest {
             return "status 200";
         }
 
+        @PostMapping({"/action/async/{way:refuses}/{id}", "/action/async/{way:throws}/{id}", "/compensate/async/{way}/{id}"})
+        Callable<String> handleLater(@PathVariable("way") String way, HttpServletRequest request) {
+            return () -> {
+                try {
+                    Guard.unsigned(jdbc.getDataSource()).handle("POST", "/", request::getHeader, null, (connection, call) -> {
+                        throw way.equals("refuses") ? new Guard.Refusal("full") : new ArithmeticException();
+                    });
+                } catch (ArithmeticException e) {
+                    return "failed";
+                }
+                return "done";
+            };
+        }
+
         @PostMapping("/action/dropsException/{id}")
         void dropException(HttpServletRequest request) {
             assertThrows(SQLException.class, () -> Guard.unsigned(jdbc.getDataSource())
@@ -408,8 +423,11 @@ class ParticipantTest {
                     "refused".equals(list), list == null);
             assertEquals(List.of(), collectWarnings("assent.spring", "This may be",
                     () -> assertEquals(200, send(port, "y" + port, "action", "advised/declined", 0).statusCode())));
-            for (String path : List.of("dropsStatus", "forwards", "dropsException", "advised/before", "advised/within")) {
-                int status = path.matches("dropsStatus|forwards") ? 409 : 500;
+            assertEquals(List.of(), collectWarnings("assent.spring", "This may be",
+                    () -> assertEquals(200, send(port, "z" + port, "compensate", "async/empty", 0).statusCode())));
+            for (String path : List.of("dropsStatus", "forwards", "dropsException", "advised/before", "advised/within",
+                    "async/refuses", "async/throws")) {
+                int status = path.matches("dropsStatus|forwards|async/refuses") ? 409 : 500;
                 List<String> warnings = collectWarnings("assent.spring", "This may be", () -> assertEquals(
                         "refused".equals(list) ? status : 200,
                         send(port, "x" + port, "action", path, 0).statusCode()));

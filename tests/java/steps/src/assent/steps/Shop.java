@@ -176,7 +176,9 @@ class Shop {
     @Bean
     Filter lastFilter() {
         return (request, response, chain) -> {
-            chain.doFilter(request, response);
+            if (request.getParameter("replay") == null) {
+                chain.doFilter(request, response);
+            }
             if (request.getParameter("after") != null) {
                 runScript(Integer.parseInt(request.getParameter("after")));
             }

@@ -114,7 +114,7 @@ public final class Guard {
             status = handleCall(method, target, ignoreCase(headers), body, effect);
             return status;
         } finally {
-            HandlerWatch.CURRENT.get().noteStatus(status);
+            HandlerWatch.CURRENT.get().noteResult(ignoreCase(headers), status);
         }
     }
 

@@ -3,6 +3,7 @@ package assent.jta;
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
 import assent.client.internal.CallThreads;
+import assent.jta.internal.DoubtPolicy.Refusal;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.NotSupportedException;
@@ -135,13 +136,13 @@ public final class AssentPropagation {
 
     /** Not part of the API. Within a transaction, a client creates a request that should reach {@link #claimRequest}. */
     public void expectRequest(Object request, String service) {
-        requireTransaction().replaceUnclaimedRequest(request, service);
+        requireTransaction().unclaimedRequests.put(request, service);
     }
 
-    /** Not part of the API. The interceptor has got the thread's request. */
-    public void claimRequest() {
+    /** Not part of the API. The interceptor has got this request. */
+    public void claimRequest(Object request) {
         if (hasTransaction()) {
-            requireTransaction().unclaimedRequest = null;
+            requireTransaction().unclaimedRequests.remove(request);
         }
     }
 
@@ -267,6 +268,7 @@ public final class AssentPropagation {
             URI uri = request.uri();
             Completion completion = transaction.completion;
             String path = uri.getRawPath().isEmpty() ? "/" : uri.getRawPath();
+            completion.children().refuseRepetition(request);
             this.transaction = transaction;
             this.request = request;
             this.name = method + " " + uri.getScheme() + "://" + removeUser(uri.getRawAuthority()) + path;
@@ -299,7 +301,7 @@ public final class AssentPropagation {
             transaction.markForRollback(new AssentException("CONFLICT", name + " has failed", cause));
         }
 
-        /** Pass the body through this after {@link #end}. An application takes its failure for that of the request. */
+        /** Pass the body through this after {@link #end}. Its failure prevents a repetition of the request. */
         public InputStream watchBody(InputStream body) {
             return new FilterInputStream(body) {
                 @Override
@@ -313,11 +315,16 @@ public final class AssentPropagation {
                     try {
                         return in.read(target, offset, length);
                     } catch (IOException | RuntimeException e) {
-                        fail(e);
+                        noteFailedBody();
                         throw e;
                     }
                 }
             };
+        }
+
+        /** The application may take that for a failure of the request, although it {@link #hasWork}. */
+        public void noteFailedBody() {
+            transaction.completion.children().noteFailedBody(request);
         }
 
         /** After {@link #end}: whether the request has voted with a write or a step. */
@@ -449,6 +456,15 @@ public final class AssentPropagation {
                 jta.reportListedDoubt(DoubtfulWork.FAILED_REQUESTS, transaction.describeRequest() + " requires a transaction and "
                         + "reports success, but has changed no row in it, so its caller commits alone. Decline with an error "
                         + "status");
+            }
+        }
+
+        /** Not part of the API. The response reports success, although the request has reached no handler. */
+        public void reportInterception() {
+            if (!safe) {
+                jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "a filter or interceptor reports success for "
+                        + "a joined request, so its caller commits alone. A cached response may be that of work which has been "
+                        + "rolled back: let requests with Assent-Transaction pass caches and duplicate filters");
             }
         }
 

@@ -32,6 +32,8 @@ final class Children {
     private final Set<String> unvoted = ConcurrentHashMap.newKeySet();
     /** The requests that a redirect or a 401 has asked for, each with a description of that response. */
     private final List<Map.Entry<Request, String>> repetitions = new CopyOnWriteArrayList<>();
+    /** Those whose responses have failed after a vote with work. */
+    private final Set<Request> failedBodies = ConcurrentHashMap.newKeySet();
     private volatile boolean hasCalls;
     private volatile boolean hasSteps;
     private volatile boolean hasRemoteSteps;
@@ -118,6 +120,21 @@ final class Children {
     /** That request is about to be sent, and will need a vote itself. */
     void noteRequest(Request request) {
         repetitions.stream().filter(each -> each.getKey().equals(request)).findFirst().ifPresent(repetitions::remove);
+    }
+
+    void noteFailedBody(Request request) {
+        failedBodies.add(request);
+    }
+
+    boolean hasFailedBody() {
+        return !failedBodies.isEmpty();
+    }
+
+    void refuseRepetition(Request request) {
+        if (hasFailedBody() && request.body() != null && failedBodies.contains(request)) {
+            throw new AssentException("CONFLICT", "a " + request.method() + " has done its work before its response failed: "
+                    + "repeat the entire transaction", null);
+        }
     }
 
     void requireVotes() {

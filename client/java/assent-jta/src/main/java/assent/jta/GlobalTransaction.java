@@ -17,8 +17,10 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeoutException;
 import java.util.function.BooleanSupplier;
@@ -59,9 +61,8 @@ final class GlobalTransaction implements Transaction {
     final Set<String> writtenServices = new HashSet<>();
     /** Null unless it is a joined request whose framework reports its route and its transactional methods. */
     Supplier<String> route;
-    /** A client's request to a service that joins, until the interceptor has got it; and that service. */
-    volatile Object unclaimedRequest;
-    private String unclaimedService;
+    /** The requests of clients that the interceptor has not got yet, each with its listed service. */
+    final Map<Object, String> unclaimedRequests = new ConcurrentHashMap<>();
     /** How often an outermost one of those methods has begun or ended, and whether one is running. */
     int boundaries;
     boolean isInMethod;
@@ -192,15 +193,16 @@ final class GlobalTransaction implements Transaction {
         }
     }
 
-    /** Both are null at the end. */
-    void replaceUnclaimedRequest(Object next, String service) {
-        if (unclaimedRequest != null && unclaimedRequest != next) {
-            jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, Refusal.NEVER, "a request to " + unclaimedService
-                    + " lacks its transaction, so its work commits by itself. Keep AssentHttpInterceptor among the client's "
-                    + "interceptors, and use no asynchronous client");
+    private void reportRequests(Outcome outcome) {
+        for (String service : unclaimedRequests.values()) {
+            jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, Refusal.NEVER, "a request to " + service + " was never sent, or "
+                    + "lacks its transaction, so that its work commits by itself. Keep AssentHttpInterceptor among the "
+                    + "client's interceptors, and use no asynchronous client");
         }
-        unclaimedService = service;
-        unclaimedRequest = next;
+        if (completion.children().hasFailedBody() && (outcome == Outcome.COMMITTED || outcome == Outcome.VOTED)) {
+            jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the body of a response has failed after its "
+                    + "request had done its work, and that work commits. Let the exception end the transaction");
+        }
     }
 
     /** The checksums of the tables in which any other transaction of a database would miss a write. */
@@ -383,7 +385,7 @@ final class GlobalTransaction implements Transaction {
 
     private void recordEnd(Outcome outcome) {
         stopTimer();
-        replaceUnclaimedRequest(null, null);
+        reportRequests(outcome);
         rolledBack = outcome != Outcome.COMMITTED && outcome != Outcome.VOTED && outcome != Outcome.UNKNOWN;
         call.end(outcome == Outcome.COMMITTED);
         jta.statistics().recordEnd(outcome, System.nanoTime() - beginTime);

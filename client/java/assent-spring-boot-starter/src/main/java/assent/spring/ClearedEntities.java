@@ -6,6 +6,7 @@ import java.util.IdentityHashMap;
 import java.util.Map;
 import java.util.stream.IntStream;
 import org.hibernate.FlushMode;
+import org.hibernate.Session;
 import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.SessionImplementor;
 import org.hibernate.engine.spi.Status;
@@ -79,6 +80,16 @@ final class ClearedEntities implements TransactionSynchronization {
                 watch.checkEntities();
             }
         });
+    }
+
+    /** For the library, which imitates the end of a method's own transaction. */
+    static void clearQuietly(Session session) {
+        for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
+            if (each instanceof ClearedEntities watch && watch.session == session) {
+                watch.loaded.clear();
+            }
+        }
+        session.clear();
     }
 
     /** Null unless the thread has a transaction that may write. */

@@ -158,7 +158,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
             return connection;
         }
         boolean outside = TransactionSynchronizationManager.isSynchronizationActive()
-                && (isInJta() || GuardScope.isOpen() && !isGeneratingId());
+                ? isInJta() || GuardScope.isOpen() && !isGeneratingId() : isInJta() && !isBeginningTransaction();
         boolean hasLocalManager = jta != null && jta.framework() instanceof SpringFramework spring && spring.hasLocalManager();
         // No program has a reason to cast a connection of HikariCP to its class, unlike that of a driver.
         boolean mayHaveMessages = connection.getClass().getName().startsWith("com.zaxxer.hikari.")
@@ -174,6 +174,11 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     static boolean isGeneratingId() {
         return StackWalker.getInstance().walk(frames -> frames.anyMatch(frame -> frame.getClassName()
                 .startsWith("org.hibernate.") && frame.getClassName().endsWith("IsolationDelegate")));
+    }
+
+    /** A JTA transaction that the application has begun itself has no synchronizations either. */
+    private static boolean isBeginningTransaction() {
+        return StackWalker.getInstance().walk(frames -> frames.anyMatch(frame -> frame.getMethodName().equals("doBegin")));
     }
 
     private boolean isInJta() {

@@ -2,6 +2,8 @@ package assent.spring;
 
 import assent.client.AssentException;
 import assent.jta.AssentJta;
+import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.spring.web.SpringInternals;
 import jakarta.persistence.EntityManagerFactory;
 import java.lang.System.Logger.Level;
@@ -99,7 +101,7 @@ final class JoinedSessions {
                 held.putIfAbsent(session, session.getHibernateFlushMode());
                 boolean changed = session.isDirty();
                 if (changed && isOfTransaction(session)) {
-                    session.clear();
+                    ClearedEntities.clearQuietly(session);
                 }
                 if (!changed || isOfTransaction(session)) {
                     release(session);
@@ -115,7 +117,7 @@ final class JoinedSessions {
     void leaveHandler() {
         for (Session session : listSessions()) {
             if (held.containsKey(session)) {
-                session.clear();
+                ClearedEntities.clearQuietly(session);
                 release(session);
             } else if (isChangedOutside(session)) {
                 noteOutsideChange();
@@ -137,8 +139,12 @@ final class JoinedSessions {
         List<Detached> found = new ArrayList<>();
         for (Map.Entry<Object, EntityEntry> each : internal.getPersistenceContextInternal().reentrantSafeEntityEntries()) {
             EntityEntry entry = each.getValue();
-            if (entry.getStatus() == Status.DELETED || !entry.isExistsInDatabase()
-                    || hasChangedAssociation(each.getKey(), entry)) {
+            if (entry.getStatus() == Status.DELETED || !entry.isExistsInDatabase()) {
+                return;
+            } else if (hasChangedAssociation(each.getKey(), entry)) {
+                jta.doubtPolicy().warn(DoubtfulWork.CLOSED_SESSIONS, Refusal.NEVER, "a joined request has changed an association "
+                        + "of a " + entry.getEntityName() + " between its @Transactional methods. The next one writes all "
+                        + "changes, even unsaved ones. Make the handler one method, or detach the entity");
                 return;
             } else if (entry.getLoadedState() != null) {
                 found.add(new Detached(session, each.getKey(), entry.getPersister(), entry.getId(), entry.getLoadedState()));
@@ -150,7 +156,7 @@ final class JoinedSessions {
             copies.removeIf(older -> older.listDifferences(each.loaded).count() > 0); // the row has been written since
             copies.add(each);
         }
-        session.clear();
+        ClearedEntities.clearQuietly(session);
     }
 
     private static boolean hasChangedAssociation(Object entity, EntityEntry entry) {

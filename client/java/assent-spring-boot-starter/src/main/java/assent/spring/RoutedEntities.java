@@ -1,32 +1,46 @@
 package assent.spring;
 
 import assent.jta.AssentJta;
+import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy.Refusal;
+import assent.jta.internal.OpenManagers;
 import jakarta.persistence.EntityManagerFactory;
 import java.lang.ref.Reference;
 import java.lang.ref.ReferenceQueue;
 import java.lang.ref.WeakReference;
 import java.lang.reflect.Proxy;
+import java.util.HashSet;
+import java.util.IdentityHashMap;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Consumer;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
+import org.hibernate.Hibernate;
 import org.hibernate.HibernateException;
 import org.hibernate.Version;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.event.service.spi.EventListenerRegistry;
 import org.hibernate.event.spi.AbstractEvent;
 import org.hibernate.event.spi.EventType;
+import org.hibernate.event.spi.LoadEventListener;
 import org.hibernate.event.spi.PersistContext;
 import org.hibernate.event.spi.PersistEvent;
 import org.hibernate.event.spi.PersistEventListener;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
+import org.springframework.util.ReflectionUtils;
 
 /**
  * Under JTA, Hibernate asks a routing data source for each statement, and so writes an entity to the database that is chosen
  * at the flush. This refuses to write it to another one than that of its origin. It is loaded only if Hibernate is present.
  */
 final class RoutedEntities implements PersistEventListener {
+    /** The further events by which a session gets an entity without loading it. Hibernate 7 has only the first. */
+    private static final Map<String, String> ENTITY_GETTERS =
+            Map.of("merge", "getResult", "save", "getEntity", "update", "getEntity", "save-update", "getEntity");
+
     private final AssentJta jta;
     private final DataSource router;
     /** The target at which each entity was loaded or persisted. */
@@ -53,6 +67,9 @@ final class RoutedEntities implements PersistEventListener {
         }
     }
 
+    private record Sources(Map<Object, Set<DataSource>> bySession) {
+    }
+
     private RoutedEntities(AssentJta jta, DataSource router) {
         this.jta = jta;
         this.router = router;
@@ -61,25 +78,45 @@ final class RoutedEntities implements PersistEventListener {
     static void install(AssentJta jta, ListableBeanFactory beans) {
         for (EntityManagerFactory factory : beans.getBeansOfType(EntityManagerFactory.class).values()) {
             if (factory instanceof EntityManagerFactoryInfo unit && unit.getDataSource() != null
-                    && !Routes.isPool(unit.getDataSource()) && Routes.findTarget(unit.getDataSource()) != unit.getDataSource()
-                    && EntityManagers.isJta(unit)
+                    && !Routes.isPool(unit.getDataSource()) && EntityManagers.isJta(unit)
                     && unit.getNativeEntityManagerFactory() instanceof SessionFactoryImplementor hibernate) {
-                new RoutedEntities(jta, unit.getDataSource()).listen(hibernate.getEventEngine().getListenerRegistry());
+                if (Routes.findTarget(unit.getDataSource()) != unit.getDataSource()) {
+                    new RoutedEntities(jta, unit.getDataSource()).listen(hibernate.getEventEngine().getListenerRegistry());
+                } else if (OpenManagers.findOwner(unit.getDataSource()) == null) {
+                    jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, Refusal.NEVER, "under JTA, Hibernate asks the "
+                            + unit.getDataSource().getClass().getName() + " for each statement. If that chooses among databases, "
+                            + "an entity may be written to another than its own. Extend AbstractRoutingDataSource");
+                }
             }
         }
     }
 
     /** Before version 6.4, Hibernate keeps the connection of a query for the next statement, which would ignore the router. */
     private static <T> void releaseConnectionBefore(EventType<T> type, EventListenerRegistry events) {
-        Class<T> listener = type.baseListenerInterface();
-        events.getEventListenerGroup(type).prependListener(listener.cast(Proxy.newProxyInstance(listener.getClassLoader(),
-                new Class<?>[] {listener}, (self, method, args) -> {
-                    if (method.getDeclaringClass() == Object.class) {
-                        return method.invoke(type, args);
-                    }
-                    ((AbstractEvent) args[0]).getSession().getJdbcCoordinator().afterStatementExecution();
-                    return null;
-                })));
+        events.getEventListenerGroup(type).prependListener(createListener(type,
+                event -> ((AbstractEvent) event).getSession().getJdbcCoordinator().afterStatementExecution()));
+    }
+
+    private <T> void recordOriginAfter(EventType<T> type, String getter, EventListenerRegistry events) {
+        events.getEventListenerGroup(type).appendListener(createListener(type, event -> {
+            Object entity = ReflectionUtils.invokeMethod(ReflectionUtils.findMethod(event.getClass(), getter), event);
+            if (entity != null && Hibernate.isInitialized(entity)
+                    && !origins.containsKey(new Identity(Hibernate.unproxy(entity), null))) {
+                recordOrigin(Hibernate.unproxy(entity));
+            }
+        }));
+    }
+
+    @SuppressWarnings("unchecked")
+    private static <T> T createListener(EventType<T> type, Consumer<Object> handler) {
+        Class<?> listener = type.baseListenerInterface();
+        return (T) Proxy.newProxyInstance(listener.getClassLoader(), new Class<?>[] {listener}, (self, method, args) -> {
+            if (method.getDeclaringClass() == Object.class) {
+                return method.invoke(handler, args);
+            }
+            handler.accept(args[0]);
+            return null;
+        });
     }
 
     private void listen(EventListenerRegistry events) {
@@ -89,7 +126,21 @@ final class RoutedEntities implements PersistEventListener {
                     .forEach(type -> releaseConnectionBefore(type, events));
         }
         events.getEventListenerGroup(EventType.PERSIST).prependListener(this);
-        events.getEventListenerGroup(EventType.POST_LOAD).appendListener(event -> recordOrigin(event.getEntity()));
+        events.getEventListenerGroup(EventType.POST_LOAD).appendListener(event -> {
+            recordOrigin(event.getEntity());
+            noteLoad(event.getSession(), false);
+        });
+        events.getEventListenerGroup(EventType.LOAD).prependListener((event, kind) -> {
+            if (kind == LoadEventListener.IMMEDIATE_LOAD) {
+                noteLoad(event.getSession(), true);
+            }
+        });
+        events.getEventListenerGroup(EventType.INIT_COLLECTION).prependListener(event -> noteLoad(event.getSession(), true));
+        for (EventType<?> type : EventType.values()) {
+            if (ENTITY_GETTERS.containsKey(type.eventName())) {
+                recordOriginAfter(type, ENTITY_GETTERS.get(type.eventName()), events);
+            }
+        }
         events.getEventListenerGroup(EventType.PRE_INSERT).appendListener(event -> checkTarget(event.getEntity()));
         events.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(event -> checkTarget(event.getEntity()));
         events.getEventListenerGroup(EventType.PRE_DELETE).appendListener(event -> checkTarget(event.getEntity()));
@@ -122,6 +173,25 @@ final class RoutedEntities implements PersistEventListener {
         if (target != null) {
             origins.put(new Identity(entity, collected), target);
         }
+    }
+
+    /** A lazy association belongs to a database that its session has read in the transaction. */
+    private void noteLoad(Object session, boolean isLazy) {
+        DataSource target = session != null && jta.isActive() ? Routes.findTarget(router) : null;
+        if (target == null) {
+            return;
+        }
+        if (jta.getResource(this) == null) {
+            jta.putResource(this, new Sources(new IdentityHashMap<>()));
+        }
+        Set<DataSource> known = ((Sources) jta.getResource(this)).bySession.computeIfAbsent(session, same -> new HashSet<>());
+        if (isLazy && !known.isEmpty() && !known.contains(target) && !Routes.isReplica(jta, target)
+                && known.stream().noneMatch(source -> Routes.isReplica(jta, source))) {
+            jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, Refusal.NEVER, "a routing data source has changed its target before a "
+                    + "lazy association was loaded, so that comes from another database, and is written there. Keep the target "
+                    + "until the transaction ends");
+        }
+        known.add(target);
     }
 
     /** Returns false, which lets Hibernate proceed. */

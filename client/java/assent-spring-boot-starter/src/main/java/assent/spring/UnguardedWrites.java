@@ -4,6 +4,7 @@ import assent.client.internal.GuardEntry;
 import assent.client.internal.GuardScope;
 import assent.client.internal.HandlerWatch;
 import assent.client.internal.OwnSql;
+import assent.client.internal.WorkerResults;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.DoubtPolicy.Refusal;
@@ -12,10 +13,12 @@ import assent.jta.internal.WriteRule;
 import assent.spring.web.SentRequests;
 import java.sql.SQLException;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
+import java.util.function.UnaryOperator;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -140,7 +143,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         private boolean hasRunEffect;
         /** The latest call of a static method has forbidden the work, and no effect has run. */
         private boolean isSkipped;
-        private boolean isRepeated;
+        private UnaryOperator<String> headers = header -> null;
         /** Whether the application has run a statement and has changed a row. Its first guard resets both. */
         private boolean hasRun;
         private boolean hasWritten;
@@ -233,6 +236,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
         @Override
         public void noteStatus(int status) {
+            takeWorkerResult();
             guardStatus = status;
         }
 
@@ -243,12 +247,14 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
         @Override
         public void noteException() {
+            takeWorkerResult();
             guardStatus = hasLeftGuard ? guardStatus : 500;
         }
 
         /** A handler may mean to go on without a refused action, or report the refusal in its body. */
         @Override
         public int checkStatus(int status, boolean canChange, boolean isBodyKnown) {
+            takeWorkerResult();
             if (!hasEntered && guardStatus == 200 && status / 100 == 2 && status != 202) {
                 checkMissingGuard();
             }
@@ -289,7 +295,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             if (hasWritten && op.equals("try")) {
                 unguardedTry = name;
             }
-            if (isRepeated && hasWritten) {
+            if (hasWritten && !Objects.requireNonNullElse(headers.apply("Assent-Attempt"), "0").equals("0")) {
                 doubts.warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, "a repeated " + op + " at " + name + " has written "
                         + "without a guard, so its work may be applied twice. Use Guard.handle");
             } else if (op.matches("compensate|cancel|confirm") ? !guardedHandlers.isEmpty()
@@ -301,8 +307,19 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         }
 
         @Override
-        public void noteRepetition() {
-            isRepeated = true;
+        public void noteHeaders(UnaryOperator<String> given) {
+            headers = given;
+        }
+
+        /** An asynchronous handler calls the guard on another thread. */
+        private void takeWorkerResult() {
+            Integer status = hasEntered ? null : WorkerResults.takeStatus(headers);
+            if (status != null) {
+                guardStatus = status;
+                hasEntered = true;
+                hasLeftGuard = true;
+                guardedHandlers.add(name);
+            }
         }
 
         @Override

@@ -1,8 +1,15 @@
 package assent.client.internal;
 
+import java.util.function.UnaryOperator;
+
 /** Not part of the API. Learns when the handler of a participant's call is within a Spring transaction of the guard. */
 public interface HandlerWatch {
-    HandlerWatch NONE = new HandlerWatch() { };
+    HandlerWatch NONE = new HandlerWatch() {
+        @Override
+        public void noteResult(UnaryOperator<String> headers, int status) {
+            WorkerResults.putStatus(headers, status);
+        }
+    };
     ThreadLocal<HandlerWatch> CURRENT = ThreadLocal.withInitial(() -> NONE);
 
     /** The starter provides it as a bean. */
@@ -20,8 +27,8 @@ public interface HandlerWatch {
         }
     }
 
-    /** The cluster has made this call before. */
-    default void noteRepetition() {
+    /** Those of its request, before the handler runs. */
+    default void noteHeaders(UnaryOperator<String> headers) {
     }
 
     /** Throws to refuse the call. Otherwise {@link #leaveGuard} follows. */
@@ -35,7 +42,12 @@ public interface HandlerWatch {
     default void leaveGuard() {
     }
 
-    /** {@code Guard.handle} returns it, or throws if it is 500. */
+    /** {@code Guard.handle} returns the status for a call with these headers, or throws if it is 500. */
+    default void noteResult(UnaryOperator<String> headers, int status) {
+        noteStatus(status);
+    }
+
+    /** The response is to agree with it. */
     default void noteStatus(int status) {
     }
 

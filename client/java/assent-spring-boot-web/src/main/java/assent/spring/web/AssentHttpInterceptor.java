@@ -15,6 +15,7 @@ import org.springframework.http.HttpRequest;
 import org.springframework.http.client.ClientHttpRequestExecution;
 import org.springframework.http.client.ClientHttpRequestInterceptor;
 import org.springframework.http.client.ClientHttpResponse;
+import org.springframework.http.client.support.HttpRequestWrapper;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** Makes the requests that a {@code RestClient} or {@code RestTemplate} sends within a transaction part of it. */
@@ -35,6 +36,11 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
     @Override
     public ClientHttpResponse intercept(HttpRequest request, byte[] body, ClientHttpRequestExecution execution)
             throws IOException {
+        HttpRequest original = request;
+        while (original instanceof HttpRequestWrapper wrapper) {
+            original = wrapper.getRequest();
+        }
+        propagation.claimRequest(original);
         AssentPropagation.Call call = beginCall(request.getMethod().name(), request.getURI(), body,
                 request.getHeaders().getFirst(AssentPropagation.TRANSACTION_HEADER));
         if (call == null) {
@@ -69,7 +75,7 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
                 Object result = method.getName().equals("equals") ? self == args[0] : Jdbc.forward(response, method, args);
                 return result instanceof InputStream body ? call.watchBody(body) : result;
             } catch (IOException e) {
-                call.fail(e);
+                call.noteFailedBody();
                 throw e;
             }
         });
@@ -85,7 +91,6 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
 
     /** Null if the request takes no part, or if its {@code header} shows that the client has this interceptor twice. */
     AssentPropagation.Call beginCall(String method, URI uri, byte[] body, String header) {
-        propagation.claimRequest();
         return joins(method, uri) && !propagation.isCalling(header) ? propagation.beginCall(method, uri, body) : null;
     }
 

@@ -92,12 +92,22 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
     void conclude(JoinedSynchronizations synchronizations) throws JoinException {
         int status = getStatus();
         if (status / 100 == 2 || status == SC_NOT_MODIFIED) {
+            if (isIntercepted() && !joined.hasWork()) {
+                joined.reportInterception();
+            }
             synchronizations.vote();
         } else if (status == SC_UNAUTHORIZED) {
             joined.decline();
         } else if (AssentPropagation.isRedirect(status)) {
             concludeRedirect(status, synchronizations);
         }
+    }
+
+    /** Whether a filter or an interceptor has responded in place of the handler. */
+    private boolean isIntercepted() {
+        Object depth = request.getAttribute(InterceptedCalls.DEPTH);
+        return depth == null || !depth.equals(InterceptedCalls.HANDLER)
+                && "dispatcherServlet".equals(request.getHttpServletMapping().getServletName());
     }
 
     private void concludeRedirect(int status, JoinedSynchronizations synchronizations) throws JoinException {
@@ -119,12 +129,14 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
         }
     }
 
-    /** Whether the redirect leads to another path, and names that of the request in its query. */
+    /** Whether the redirect leads to another path, and adds that of the request to its query. */
     private boolean namesOwnPath() {
         String[] location = String.valueOf(getHeader("Location")).replaceAll("(?i)%2f", "/").split("\\?", 2);
+        String query = String.valueOf(request.getQueryString()).replaceAll("(?i)%2f", "/");
         String own = request.getRequestURI().replaceFirst("/$", "");
         return location.length > 1 && !location[0].replaceFirst("/$", "").endsWith(own)
-                && Stream.of(location[1].split("&|\\?|%3[Ff]")).anyMatch(value -> value.endsWith(own));
+                && Stream.of(location[1].split("&|\\?|%3[Ff]"))
+                        .anyMatch(value -> value.endsWith(own) && !query.contains(value));
     }
 
     /** Only for a target in this service, because the parameter is a signature. {@code proof} is another one, or null. */

@@ -1,6 +1,7 @@
 package assent.spring.web;
 
 import assent.client.internal.HandlerWatch;
+import assent.client.internal.WorkerResults;
 import assent.jta.internal.RequestCommits;
 import jakarta.servlet.FilterChain;
 import jakarta.servlet.ServletException;
@@ -21,6 +22,7 @@ final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
 
     ParticipantFilter(ObjectProvider<HandlerWatch.Factory> watches) {
         this.watches = watches.getIfUnique(() -> (route, op) -> HandlerWatch.NONE);
+        WorkerResults.enable();
     }
 
     @Override
@@ -33,9 +35,7 @@ final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
         String op = request.getHeader("Assent-Op");
         if (op != null && !op.equals("query")) {
             HandlerWatch.CURRENT.set(watches.createWatch(route, op));
-            if (request.getHeader("Assent-Attempt") != null && !request.getHeader("Assent-Attempt").equals("0")) {
-                HandlerWatch.CURRENT.get().noteRepetition();
-            }
+            HandlerWatch.CURRENT.get().noteHeaders(request::getHeader);
         }
     }
 

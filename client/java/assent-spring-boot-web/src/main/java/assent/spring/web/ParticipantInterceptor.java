@@ -29,7 +29,9 @@ final class ParticipantInterceptor implements WebMvcConfigurer, AsyncHandlerInte
         request.setAttribute(InterceptedCalls.DEPTH, InterceptedCalls.HANDLER);
         int status = request.getDispatcherType() == DispatcherType.FORWARD ? HandlerWatch.CURRENT.get().getStatus() : 200;
         filter.watchCall(request, String.valueOf(request.getAttribute(HandlerMapping.BEST_MATCHING_PATTERN_ATTRIBUTE)));
-        HandlerWatch.CURRENT.get().noteStatus(status);
+        if (status != 200) {
+            HandlerWatch.CURRENT.get().noteStatus(status);
+        }
         return true;
     }
 
