@@ -306,3 +306,11 @@ def test_a_deferred_constraint_fails_its_own_atomic_after_the_block(participant)
     participant.server.run(f"create table {(table := 'seat' + participant.account)} (id int unique initially deferred)")
     assert (participant.call(plan), participant.read_stored()) == (200, 110)
     participant.server.run(f"drop table {table}")
+
+
+def test_a_compensation_that_skips_locked_rows_is_logged(postgresql, caplog):
+    engine, xid = sqlalchemy.create_engine(postgresql.url, poolclass=sqlalchemy.NullPool), secrets.token_hex(8)
+    for op, report in ("action", ""), ("compensate", "logged"):
+        with expect_report(report, "SKIP LOCKED", caplog), orm.Session(engine) as session:
+            with UNSIGNED.enter(session, make_request(op, xid, "5")):
+                session.get(Account, xid, with_for_update={"skip_locked": True})

@@ -43,6 +43,10 @@ MISSED = (
     "a block has added to or subtracted from no row of {}, or that update has failed, but commits its other work: "
     "check the update's number of rows, and let its error pass.  If that is intended, run it in assent.outside()"
 )
+SKIPPED_ROWS = (
+    "a compensation or cancel reads with SKIP LOCKED, so it may leave a row that is locked as it is, but counts as "
+    "done: wait for the locks"
+)
 SHARED_LOOP = (
     "a synchronous block runs in an event loop while another task has a block on the same database.  If it needs a row "
     "of that task, the entire service stops: declare the handler with def, or use AsyncGuard and AsyncClient"
@@ -102,6 +106,8 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
         ):  # a function's settings also affect later queries
             local.writing_transactions = local.transactions
         local.note_row_count(str(sql), is_write)
+        if local.is_undoing and "skip locked" in str(sql).lower():
+            warn_once(SKIPPED_ROWS)
         if local.parent:  # only a refused action asks
             verb = read_start(str(sql), 32)
             local.database.may_have_committed |= bool(COMMITTING.match(verb)) or verb.startswith(("call", "end"))
@@ -140,6 +146,7 @@ class Local:
         self._task: asyncio.Task[Any] | None = None  # that has begun it
         self.may_stop_loop = False  # its wait for a lock would stop the task that holds the lock
         self.source: object = None  # if the connection can be kept after the block: its kind and database
+        self.is_undoing = False  # it is that of a compensation or cancel
         self.is_working = False  # the application's part of a branch has begun
         self.markers: Markers | None = None
         self.usage: TableUsage | None = None

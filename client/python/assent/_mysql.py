@@ -32,6 +32,11 @@ FAILED_IN_BULK = (
     "undone all earlier writes, but the transaction can still commit: let that error pass"
 )
 
+REFUSED_IN_BRANCH = (
+    "within a branch, the server refuses DDL, TRUNCATE, LOCK TABLES, BEGIN, COMMIT and ROLLBACK, also those of a "
+    "procedure, and any statement after a deadlock"
+)
+
 
 class MySql(Database):
     """PyMySQL, mysqlclient and aiomysql, with MariaDB or MySQL."""
@@ -146,7 +151,9 @@ class MySql(Database):
         try:
             result = await resolve(query(sql, *args, **options))
         except Exception as error:  # the same for COMMIT, DDL and ROLLBACK, also that of a procedure
-            self.is_rollback_only |= error.args[:1] == (ER_XAER_RMFAIL,)
+            if error.args[:1] == (ER_XAER_RMFAIL,):
+                self.is_rollback_only = True
+                error.add_note(REFUSED_IN_BRANCH)
             self._note_result(0)
             if error.args[:1] in DUPLICATE_ERRORS and await self.execute(MAY_INSERT_IN_BULK):
                 warn_once(FAILED_IN_BULK)
