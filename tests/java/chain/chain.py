@@ -212,7 +212,7 @@ def check_outcomes(chain):
     """Compares what the first service reports with the rows."""
     rolled_back, heuristic = "UnexpectedRollbackException", "HeuristicCompletionException"
     clients = ("builder", "client", "template", "template-builder", "feign", "own-interceptor", "own-customizer",
-               "later-interceptor", "product")
+               "later-interceptor", "product", "scoped")
     cases = [*(({"via": via}, COMMITTED, ["committed"]) for via in clients),
              *(({"via": via, "to": "last/credit", "fails": True}, UNCHANGED, ["ArithmeticException"])
                for via in (*clients, "future", "unknown-client")),

@@ -545,7 +545,7 @@ class EscapeTest {
                     protected Connection getConnectionFromDriver(Properties ignored) throws SQLException {
                         return context.getBean(key.get(), DataSource.class).getConnection();
                     }
-                }), Map.of()))).close();
+                }), Map.of("hibernate.dialect", "org.hibernate.dialect.PostgreSQLDialect")))).close();
         assertTrue(output.getAll().contains("Extend AbstractRoutingDataSource"));
     }
 
@@ -621,6 +621,13 @@ class EscapeTest {
                 entities.find(Account.class, other);
                 key.set("bank-b");
                 entities.find(Account.class, account).balance += 1;
+            });
+            run(context, () -> {
+                key.set("bank-a");
+                entities.find(Account.class, other);
+                entities.clear();
+                key.set("bank-b");
+                Hibernate.initialize(entities.getReference(Account.class, account));
             });
             for (String later : List.of("bank-a", "replica", "bank-b")) {
                 run(context, () -> {

@@ -41,6 +41,7 @@ import org.springframework.web.bind.annotation.RestController;
 import org.springframework.web.client.RestClient;
 import org.springframework.web.client.RestOperations;
 import org.springframework.web.client.RestTemplate;
+import org.springframework.web.context.annotation.RequestScope;
 import org.springframework.web.reactive.function.client.WebClient;
 import org.springframework.web.server.ResponseStatusException;
 
@@ -75,6 +76,13 @@ public class Bank {
                 return RestOperations.class;
             }
         };
+    }
+
+    /** Its proxy is the product of a factory too, and cannot be used at the start. */
+    @Bean
+    @RequestScope
+    RestTemplate scoped() {
+        return new RestTemplate();
     }
 
     @Bean
@@ -242,6 +250,7 @@ public class Bank {
                     template.setInterceptors(List.of(own));
                     yield template.postForEntity(to, "", String.class);
                 }
+                case "scoped" -> context.getBean("scoped", RestTemplate.class).postForEntity(to, "", String.class);
                 case "product" -> context.getBean("product", RestOperations.class).postForEntity(to, "", String.class);
                 case "both-replaced" -> builder.interceptors(own).customizers(template -> { }).build()
                         .postForEntity(to, "", String.class);

@@ -151,7 +151,7 @@ record LateCommitChecks(Service s) {
             for (String query : List.of("", "?replay=1")) {
                 assertEquals(!query.isEmpty(), collectWarnings("assent.jta", "This may be", () -> s.run(true,
                         () -> s.context.getBean(RestTemplate.class).postForEntity(s.url + "/run/0" + query, null, String.class)))
-                        .toString().contains("a filter or interceptor reports success"));
+                        .toString().contains("a filter reports success"));
             }
         } finally {
             s.jta.setIntendedWork(Set.of(DoubtfulWork.FAILED_REQUESTS));
@@ -263,7 +263,13 @@ record LateCommitChecks(Service s) {
         Code read = () -> mapper.read(account);
         Code update = () -> s.jdbc().update("update account set balance = balance + 1 where id = ?", account);
         Code method = () -> s.stock.add(account, 1, Way.JDBC);
-        Code setting = () -> s.run(true, () -> s.jdbc().execute(isPostgresql ? "set lock_timeout = 0" : "set @a = 1"));
+        Code setting = () -> s.run(true, () -> s.jdbc().execute(isPostgresql ? "set lock_timeout = 0" : "set sql_notes = 1"));
+        if (!isPostgresql) {
+            assertWarns(s, "lacks a variable", () -> join(() -> {
+                s.jdbc().execute("set @a = 1");
+                s.stock.take(openAccount(s.database), 1, Way.JDBC);
+            }));
+        }
         Code step = () -> s.stock.take(openAccount(s.database), 1, Way.JDBC);
         for (List<Code> parts : List.of(List.of(method, method), List.of(update, update), List.of(read, update),
                 List.of(read, method), List.of(method, read, update), List.of(setting, method))) {

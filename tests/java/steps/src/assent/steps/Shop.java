@@ -439,6 +439,14 @@ class Shop {
             }
         }
 
+        @Around("execution(* runPlain(..))")
+        void rejectResult(ProceedingJoinPoint call) throws Throwable {
+            call.proceed();
+            if (DECLINED.get() instanceof ArithmeticException rejection) {
+                throw rejection;
+            }
+        }
+
         @Around("execution(* swallow(..))")
         Object swallow(ProceedingJoinPoint call) throws Throwable {
             try {

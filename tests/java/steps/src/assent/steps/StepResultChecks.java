@@ -6,6 +6,7 @@ import static assent.steps.Shop.store;
 import static assent.steps.StepsTest.assertRefused;
 import static assent.steps.StepsTest.collectWarnings;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.client.Guard;
@@ -17,6 +18,7 @@ import jakarta.persistence.LockModeType;
 import java.net.URI;
 import java.sql.Connection;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
@@ -95,6 +97,26 @@ record StepResultChecks(Service s) {
                 () -> s.stock.delegate(store(() -> s.stock.add(account, 1, Way.JDBC)), request))));
     }
 
+    private void checkCallersState(int work, int undo) {
+        Code step = () -> s.context.getBean(Shop.Plain.class).runPlain(work, undo);
+        Code setting = () -> s.jdbc().execute("select set_config('app.user', 'a', true)");
+        Code lastId = () -> s.jdbc().queryForList("select lastval() where false");
+        LateCommitChecks.assertWarns(s, null, () -> s.run(true, step));
+        if (s.database.startsWith("jdbc:postgresql")) { // MariaDB is one table, which a caller must not share with a step
+            Map.of("lacks a variable", List.of(setting, step), "last generated id", List.of(step, lastId)).forEach(
+                    (text, parts) -> LateCommitChecks.assertWarns(s, text, () -> s.run(true, () -> parts.forEach(Shop::run))));
+        }
+        Shop.DECLINED.set(new ArithmeticException());
+        try {
+            for (boolean commits : List.of(false, true)) {
+                LateCommitChecks.assertWarns(s, commits ? "an aspect around the step" : null,
+                        () -> s.run(commits, () -> assertThrows(ArithmeticException.class, step::run)));
+            }
+        } finally {
+            Shop.DECLINED.remove();
+        }
+    }
+
     private void checkCompensations() throws Exception {
         int account = openAccount(s.database);
         Service.connect(s.database).execute("create table if not exists audit (id int)");
@@ -111,6 +133,7 @@ record StepResultChecks(Service s) {
         });
         LateCommitChecks.assertWarns(s, "has marked a caller", () -> s.stock.runWithin(() -> s.context.getBean(Shop.Plain.class)
                 .runPlain(decline, store(() -> s.stock.add(account, 0, Way.JDBC)))));
+        checkCallersState(credit, debit);
         assertWarning("has not written", () -> rollBack(audit, credit));
         assertWarning("has matched no row", () -> rollBack(credit, store(() -> s.stock.add(0, 1, Way.JDBC))));
         assertWarning("after-rollback listener", () -> s.run(true,

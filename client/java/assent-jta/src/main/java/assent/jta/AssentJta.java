@@ -432,6 +432,15 @@ public final class AssentJta
         geronimo.registerInterposedSynchronization(requireTransaction().withTrueStatus(synchronization));
     }
 
+    /** Not part of the API. The check may only warn. It runs before the thread's transaction commits, or now without one. */
+    public void checkAtCommit(Runnable check) {
+        if (isActive()) {
+            activeTransaction().commitChecks.add(check);
+        } else {
+            check.run();
+        }
+    }
+
     GlobalTransaction currentTransaction() {
         TransactionImpl delegate = (TransactionImpl) geronimo.getTransaction();
         return delegate == null ? null : (GlobalTransaction) delegate.getResource(GlobalTransaction.class);

@@ -17,7 +17,9 @@ final class AtCheck {
     private static final String OTHER_WORK = "an AT branch has a request, step, message or function in another service, database "
             + "or transaction. That commits with the branch, and no rollback undoes it. Begin an AT branch there too, or use XA";
     private static final Pattern CALLS_ROUTINE = Pattern.compile(Jdbc.LEADING
-            + "(?:\\{|call\\b|select\\s+(?:\\*\\s+from\\s+)?(?!(?:count|sum|min|max|exists|coalesce|nextval)\\b)[\\w.]+\\s*\\()");
+            + "(?:\\{|call\\b|select\\s+(?:\\*\\s+from\\s+)?"
+            + "(?!(?:count|sum|min|max|exists|coalesce|nextval|now|version|last_insert_id|database|current_\\w+)\\b)"
+            + "[\\w.]+\\s*\\()");
     private static final ThreadLocal<Work> WORK = ThreadLocal.withInitial(Work::new);
 
     /** What a thread has done outside an AT branch. */

@@ -61,6 +61,10 @@ final class GlobalTransaction implements Transaction {
     final Set<String> writtenServices = new HashSet<>();
     /** Null unless it is a joined request whose framework reports its route and its transactional methods. */
     Supplier<String> route;
+    /** They only warn. */
+    final List<Runnable> commitChecks = new ArrayList<>();
+    /** How many steps, and requests with steps, it has called. */
+    int stepCalls;
     /** The requests of clients that the interceptor has not got yet, each with its listed service. */
     final Map<Object, String> unclaimedRequests = new ConcurrentHashMap<>();
     /** How often an outermost one of those methods has begun or ended, and whether one is running. */
@@ -186,6 +190,7 @@ final class GlobalTransaction implements Transaction {
     void markCall(Savepoints.Crossing kind) {
         hasCalledOthers = true;
         hasCalledStep |= kind == Savepoints.Crossing.STEP;
+        stepCalls += kind == Savepoints.Crossing.STEP ? 1 : 0;
         for (Branch branch : completion.branches()) {
             if (branch.lease != null) {
                 branch.lease.markCall(kind);
@@ -407,6 +412,7 @@ final class GlobalTransaction implements Transaction {
                 if (expired || delegate.getRollbackOnly()) {
                     throw completion.rollBack(expired ? new TimeoutException("the transaction has timed out") : null);
                 }
+                commitChecks.forEach(Runnable::run);
                 completion.commit(GlobalTransaction.this::stopTimer);
                 voted = completion.isNested();
                 outcome = voted ? Outcome.VOTED : Outcome.COMMITTED;

@@ -52,6 +52,8 @@ final class Pool {
             Connection.TRANSACTION_REPEATABLE_READ, "repeatable read", Connection.TRANSACTION_SERIALIZABLE, "serializable");
     /** MariaDB refuses a commit and a rollback with the same error. These statements may have attempted the latter. */
     private static final Pattern MAY_ROLL_BACK = Pattern.compile("(?i)\\b(?:rollback|call|execute)\\b");
+    private static final String REFUSED_IN_BRANCH = "within a JTA transaction, the server refuses DDL, TRUNCATE, LOCK TABLES, "
+            + "BEGIN, COMMIT and ROLLBACK, also those of a procedure, and any statement after a deadlock";
     private static final long GUARD_CHECK_NS = TimeUnit.MINUTES.toNanos(1);
     /** MariaDB and MySQL: no such table, no privilege on it. */
     private static final Set<Integer> NO_GUARD_TABLE = Set.of(1146, 1142);
@@ -233,8 +235,11 @@ final class Pool {
                     release(false);
                     throw refusal;
                 }
-                if (session.isMysql() && "XAE07".equals(e.getSQLState()) && (sql == null || MAY_ROLL_BACK.matcher(sql).find())) {
-                    fail(e);
+                if (session.isMysql() && "XAE07".equals(e.getSQLState())) {
+                    e.addSuppressed(new SQLException(REFUSED_IN_BRANCH));
+                    if (sql == null || MAY_ROLL_BACK.matcher(sql).find()) {
+                        fail(e);
+                    }
                 }
                 throw deadlock != null ? deadlock : e;
             }
@@ -283,6 +288,10 @@ final class Pool {
                 jta.reportListedDoubt(DoubtfulWork.SCHEMAS, "a statement at " + resource.name() + " uses the schema or catalog "
                         + "of a closed connection, because a transaction has only one. Restore it before close()");
             }
+        }
+
+        StepChecks stepChecks() {
+            return stepChecks;
         }
 
         boolean mayHaveChangedSchema() {

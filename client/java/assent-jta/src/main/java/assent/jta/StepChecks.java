@@ -2,6 +2,7 @@ package assent.jta;
 
 import assent.client.internal.OwnSql;
 import assent.jta.internal.Doubt;
+import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.ServerWrites;
 import java.sql.SQLException;
@@ -15,6 +16,9 @@ import java.util.regex.Pattern;
  */
 final class StepChecks {
     private static final Pattern UNDOES = Pattern.compile(Jdbc.LEADING + "rollback\\b");
+    private static final Pattern LAST_ID = Pattern.compile("(?i)\\b(?:lastval|currval|last_insert_id)\\s*\\((?!\\s*[\\w?])");
+    private static final Pattern SETTING = Pattern.compile(Jdbc.LEADING
+            + "(?:set\\s+(?:local\\s+|session\\s+)?(?:@\\w|\\w+\\.)|select\\s+set_config\\s*\\(\\s*(?:\\?|'\\w+\\.))");
 
     private final AssentJta jta;
     private final Session session;
@@ -22,6 +26,10 @@ final class StepChecks {
     private final GlobalTransaction transaction;
     private final Resource resource;
     private SQLException caught;
+    /** The count of its transaction's steps at its last write. */
+    private int stepsAtWrite;
+    /** Whether it has set a variable of the application. */
+    private boolean hasSetting;
     /** Whether a statement has tried to change rows. Otherwise only the server knows if a function has done so. */
     private boolean hasTriedChange;
     /** MariaDB and MySQL: the count of writes before a step's first query, or -1. */
@@ -55,6 +63,14 @@ final class StepChecks {
 
     /** Call it after each statement of the application, with its error or null. The outbox expects some errors of its own. */
     void noteStatement(String sql, SQLException error) {
+        if (transaction.stepCalls > stepsAtWrite && sql != null && OwnSql.find() == null) {
+            if (LAST_ID.matcher(sql).find()) {
+                jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, Refusal.NEVER, "a statement at " + resource.name() + " asks for the "
+                        + "last generated id after a step, which has its own connection. Let the step return its id");
+            }
+            stepsAtWrite = Jdbc.startsWithWrite(sql) ? transaction.stepCalls : stepsAtWrite;
+        }
+        hasSetting = hasSetting || sql != null && OwnSql.find() == null && SETTING.matcher(sql).lookingAt();
         if (error != null && OwnSql.find() == null) {
             caught = error;
         } else if (caught != null && sql != null && UNDOES.matcher(sql).lookingAt()) {
@@ -104,6 +120,10 @@ final class StepChecks {
             if (lease != null && lease.mayHaveChangedSchema() && !session.mayHaveChangedSchema()) {
                 jta.reportListedDoubt(DoubtfulWork.SCHEMAS, "a step has its own connection to " + resource.name() + ", which "
                         + "lacks its caller's search path or database. Choose that in the step and its callbacks too");
+            }
+            if (lease != null && lease.stepChecks().hasSetting && !hasSetting) {
+                jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, Refusal.NEVER, "a step has its own connection to " + resource.name()
+                        + ", which lacks a variable that its caller has set. Set that in the step and its callbacks too");
             }
             long earlier = lease == null ? 0 : lease.tables().countStatements();
             if (lease != null || caller.holdsEntities) {

@@ -7,7 +7,6 @@ import assent.spring.web.JoinedSynchronizations;
 import assent.spring.web.SpringInternals;
 import jakarta.transaction.NotSupportedException;
 import jakarta.transaction.RollbackException;
-import jakarta.transaction.Synchronization;
 import jakarta.transaction.SystemException;
 import jakarta.transaction.Transaction;
 import jakarta.transaction.UserTransaction;
@@ -209,18 +208,11 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         }
     }
 
-    private void noteOutermostMethod(TransactionStatus status) {
-        if (jta.getResource(OUTERMOST_METHOD) == null && !jta.getRollbackOnly()) {
-            jta.registerInterposedSynchronization(new Synchronization() {
-                @Override
-                public void beforeCompletion() {
-                    if (!isOutsideMethods() && jta.hasEffects()) {
-                        jta.doubtPolicy().warn(DoubtfulWork.REFUSED_COMMITS, DoubtPolicy.Refusal.NEVER, LEFT_OPEN);
-                    }
-                }
-
-                @Override
-                public void afterCompletion(int outcome) {
+    private void noteOutermostMethod(DefaultTransactionStatus status) {
+        if (!status.isReadOnly()) {
+            jta.checkAtCommit(() -> {
+                if (!status.isCompleted()) {
+                    jta.doubtPolicy().warn(DoubtfulWork.REFUSED_COMMITS, DoubtPolicy.Refusal.NEVER, LEFT_OPEN);
                 }
             });
         }

@@ -157,12 +157,12 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         if (escapes == null) {
             return connection;
         }
-        boolean outside = TransactionSynchronizationManager.isSynchronizationActive()
-                ? isInJta() || GuardScope.isOpen() && !isGeneratingId() : isInJta() && !isBeginningTransaction();
-        boolean hasLocalManager = jta != null && jta.framework() instanceof SpringFramework spring && spring.hasLocalManager();
         // No program has a reason to cast a connection of HikariCP to its class, unlike that of a driver.
-        boolean mayHaveMessages = connection.getClass().getName().startsWith("com.zaxxer.hikari.")
-                && (hasOutbox || CallThreads.isListener());
+        boolean isHikari = connection.getClass().getName().startsWith("com.zaxxer.hikari.");
+        boolean outside = TransactionSynchronizationManager.isSynchronizationActive()
+                ? isInJta() || GuardScope.isOpen() && !isGeneratingId() : isHikari && isInJta() && !isBeginningTransaction();
+        boolean hasLocalManager = jta != null && jta.framework() instanceof SpringFramework spring && spring.hasLocalManager();
+        boolean mayHaveMessages = isHikari && (hasOutbox || CallThreads.isListener());
         if (!outside && !hasLocalManager && !mayHaveMessages && !workerWrites.watchesThread() && !unguardedWrites.watchesThread()
                 || connection.isWrapperFor(Framework.Tracked.class)) {
             return connection;

@@ -11,11 +11,11 @@ import java.lang.ref.WeakReference;
 import java.lang.reflect.Proxy;
 import java.util.HashSet;
 import java.util.IdentityHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Consumer;
-import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.hibernate.Hibernate;
 import org.hibernate.HibernateException;
@@ -23,8 +23,12 @@ import org.hibernate.Version;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.event.service.spi.EventListenerRegistry;
 import org.hibernate.event.spi.AbstractEvent;
+import org.hibernate.event.spi.EventSource;
 import org.hibernate.event.spi.EventType;
 import org.hibernate.event.spi.LoadEventListener;
+import org.hibernate.event.spi.MergeContext;
+import org.hibernate.event.spi.MergeEvent;
+import org.hibernate.event.spi.MergeEventListener;
 import org.hibernate.event.spi.PersistContext;
 import org.hibernate.event.spi.PersistEvent;
 import org.hibernate.event.spi.PersistEventListener;
@@ -36,10 +40,9 @@ import org.springframework.util.ReflectionUtils;
  * Under JTA, Hibernate asks a routing data source for each statement, and so writes an entity to the database that is chosen
  * at the flush. This refuses to write it to another one than that of its origin. It is loaded only if Hibernate is present.
  */
-final class RoutedEntities implements PersistEventListener {
-    /** The further events by which a session gets an entity without loading it. Hibernate 7 has only the first. */
-    private static final Map<String, String> ENTITY_GETTERS =
-            Map.of("merge", "getResult", "save", "getEntity", "update", "getEntity", "save-update", "getEntity");
+final class RoutedEntities implements PersistEventListener, MergeEventListener {
+    /** Hibernate 7 lacks these events. */
+    private static final Set<String> SAVES = Set.of("save", "update", "save-update");
 
     private final AssentJta jta;
     private final DataSource router;
@@ -91,20 +94,21 @@ final class RoutedEntities implements PersistEventListener {
         }
     }
 
-    /** Before version 6.4, Hibernate keeps the connection of a query for the next statement, which would ignore the router. */
-    private static <T> void releaseConnectionBefore(EventType<T> type, EventListenerRegistry events) {
-        events.getEventListenerGroup(type).prependListener(createListener(type,
-                event -> ((AbstractEvent) event).getSession().getJdbcCoordinator().afterStatementExecution()));
-    }
-
-    private <T> void recordOriginAfter(EventType<T> type, String getter, EventListenerRegistry events) {
-        events.getEventListenerGroup(type).appendListener(createListener(type, event -> {
-            Object entity = ReflectionUtils.invokeMethod(ReflectionUtils.findMethod(event.getClass(), getter), event);
-            if (entity != null && Hibernate.isInitialized(entity)
-                    && !origins.containsKey(new Identity(Hibernate.unproxy(entity), null))) {
-                recordOrigin(Hibernate.unproxy(entity));
-            }
-        }));
+    /** Hibernate accepts only one listener of a class for an event, and all proxies have the same. */
+    private <T> void prepareEvent(EventType<T> type, boolean releasesConnection, EventListenerRegistry events) {
+        boolean isSave = SAVES.contains(type.eventName());
+        if (isSave || releasesConnection) {
+            events.getEventListenerGroup(type).prependListener(createListener(type, event -> {
+                EventSource session = ((AbstractEvent) event).getSession();
+                if (releasesConnection) {
+                    session.getJdbcCoordinator().afterStatementExecution();
+                }
+                if (isSave) {
+                    noteNewEntity(session,
+                            ReflectionUtils.invokeMethod(ReflectionUtils.findMethod(event.getClass(), "getObject"), event));
+                }
+            }));
+        }
     }
 
     @SuppressWarnings("unchecked")
@@ -120,10 +124,12 @@ final class RoutedEntities implements PersistEventListener {
     }
 
     private void listen(EventListenerRegistry events) {
-        if (Version.getVersionString().matches("6\\.[0-3]\\..*")) {
-            Stream.of(EventType.LOAD, EventType.AUTO_FLUSH, EventType.FLUSH, EventType.INIT_COLLECTION, EventType.PERSIST,
-                    EventType.SAVE, EventType.SAVE_UPDATE, EventType.MERGE, EventType.REFRESH, EventType.LOCK)
-                    .forEach(type -> releaseConnectionBefore(type, events));
+        // Before version 6.4, Hibernate keeps the connection of a query for the next statement, which would ignore the router.
+        List<EventType<?>> releasing = !Version.getVersionString().matches("6\\.[0-3]\\..*") ? List.of()
+                : List.of(EventType.LOAD, EventType.AUTO_FLUSH, EventType.FLUSH, EventType.INIT_COLLECTION, EventType.PERSIST,
+                        EventType.SAVE, EventType.SAVE_UPDATE, EventType.MERGE, EventType.REFRESH, EventType.LOCK);
+        for (EventType<?> type : EventType.values()) {
+            prepareEvent(type, releasing.contains(type), events);
         }
         events.getEventListenerGroup(EventType.PERSIST).prependListener(this);
         events.getEventListenerGroup(EventType.POST_LOAD).appendListener(event -> {
@@ -136,11 +142,12 @@ final class RoutedEntities implements PersistEventListener {
             }
         });
         events.getEventListenerGroup(EventType.INIT_COLLECTION).prependListener(event -> noteLoad(event.getSession(), true));
-        for (EventType<?> type : EventType.values()) {
-            if (ENTITY_GETTERS.containsKey(type.eventName())) {
-                recordOriginAfter(type, ENTITY_GETTERS.get(type.eventName()), events);
+        events.getEventListenerGroup(EventType.MERGE).appendListener(this);
+        events.getEventListenerGroup(EventType.CLEAR).appendListener(event -> {
+            if (jta.isActive() && jta.getResource(this) instanceof Sources sources) {
+                sources.bySession.remove(event.getSession());
             }
-        }
+        });
         events.getEventListenerGroup(EventType.PRE_INSERT).appendListener(event -> checkTarget(event.getEntity()));
         events.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(event -> checkTarget(event.getEntity()));
         events.getEventListenerGroup(EventType.PRE_DELETE).appendListener(event -> checkTarget(event.getEntity()));
@@ -153,11 +160,29 @@ final class RoutedEntities implements PersistEventListener {
     }
 
     /** A detached entity may be copied to another database. A managed one keeps its origin. */
+    private void noteNewEntity(EventSource session, Object entity) {
+        if (entity != null && !session.getPersistenceContextInternal().isEntryFor(entity)) {
+            recordOrigin(entity);
+        }
+    }
+
     @Override
     public void onPersist(PersistEvent event) {
-        if (!event.getSession().contains(event.getObject())) {
-            recordOrigin(event.getObject());
+        noteNewEntity(event.getSession(), event.getObject());
+    }
+
+    /** It has made a copy of a new entity, without loading or persisting that. */
+    @Override
+    public void onMerge(MergeEvent event) {
+        Object entity = Hibernate.isInitialized(event.getResult()) ? Hibernate.unproxy(event.getResult()) : null;
+        if (entity != null && !origins.containsKey(new Identity(entity, null))) {
+            recordOrigin(entity);
         }
+    }
+
+    @Override
+    public void onMerge(MergeEvent event, MergeContext copied) {
+        onMerge(event);
     }
 
     @Override

@@ -21,7 +21,7 @@ public final class WorkerResults {
     }
 
     public static void putStatus(UnaryOperator<String> headers, int status) {
-        if (hasReader && headers.apply("Assent-Op") != null) {
+        if (hasReader && headers.apply("Assent-Op") != null && !headers.apply("Assent-Op").equals("query")) {
             if (STATUSES.size() >= CALLS_MAX) { // their requests had ended, or were not watched
                 STATUSES.clear();
             }

@@ -129,6 +129,13 @@ final class Doubts {
         }
     }
 
+    /** A rollback of the caller would compensate the step, so only its commit is doubtful. */
+    void warnOfRejection(StepMethod step) {
+        jta.checkAtCommit(() -> jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, "an aspect around "
+                + "the step " + step.name + ", such as a validation, has failed or repeated its call after its work had "
+                + "committed, and that work stays. Check the result within the step"));
+    }
+
     void warnOfMark(StepMethod step) {
         jta.doubtPolicy().warn(DoubtfulWork.REFUSED_COMMITS, DoubtPolicy.Refusal.NEVER, "the step " + step.name + " is not "
                 + "@Transactional, so its setRollbackOnly() has marked a caller, and its own work commits. To fail, throw");

@@ -13,9 +13,12 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
 import org.aopalliance.intercept.MethodInterceptor;
+import org.aopalliance.intercept.MethodInvocation;
 import org.springframework.aop.Advisor;
+import org.springframework.aop.ProxyMethodInvocation;
 import org.springframework.aop.framework.Advised;
 import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.aop.framework.ProxyFactory;
@@ -35,6 +38,8 @@ import org.springframework.util.function.SingletonSupplier;
 
 /** Finds the steps of all beans, and intercepts their calls. It refuses at the start what could bypass that. */
 final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSingleton, Ordered {
+    private static final String RUNS = StepPostProcessor.class.getName();
+
     private final ConfigurableListableBeanFactory beans;
     private final SingletonSupplier<StepRunner> runner;
     private final Map<Class<?>, Set<Method>> annotated = new ConcurrentHashMap<>();
@@ -202,7 +207,11 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
         StepAdvisor inner = new StepAdvisor(type, declared);
         outer.setAdvice((MethodInterceptor) call -> {
             runner.obtain().jta.checkCaller();
-            return runner.obtain().runStep(outer.findStep(call.getMethod()), call);
+            Object result = runner.obtain().runStep(outer.findStep(call.getMethod()), call);
+            if (((ProxyMethodInvocation) call).getUserAttribute(RUNS) instanceof AtomicInteger runs) {
+                runs.incrementAndGet();
+            }
+            return result;
         });
         inner.setAdvice((MethodInterceptor) call -> runner.obtain().observeMethod(call));
         if (bean instanceof Advised advised && !advised.isFrozen()) {
@@ -213,11 +222,31 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
             }
             advised.addAdvisor(position, outer);
             advised.addAdvisor(inner);
+            if (position > 0) {
+                StepAdvisor outermost = new StepAdvisor(type, declared);
+                outermost.setAdvice((MethodInterceptor) call -> countRuns(outermost.findStep(call.getMethod()), call));
+                advised.addAdvisor(0, outermost);
+            }
             return bean;
         }
         ProxyFactory factory = new ProxyFactory(bean);
         factory.setProxyTargetClass(true);
         factory.addAdvisors(outer, inner);
         return factory.getProxy(beans.getBeanClassLoader());
+    }
+
+    /** An aspect around the step may reject its result, as validation and {@code @PostAuthorize} do, or run it again. */
+    private Object countRuns(BoundStep step, MethodInvocation call) throws Throwable {
+        AtomicInteger runs = new AtomicInteger();
+        ((ProxyMethodInvocation) call).setUserAttribute(RUNS, runs);
+        try {
+            Object result = call.proceed();
+            runs.decrementAndGet();
+            return result;
+        } finally {
+            if (runs.get() > 0) {
+                runner.obtain().doubts.warnOfRejection(step.method);
+            }
+        }
     }
 }

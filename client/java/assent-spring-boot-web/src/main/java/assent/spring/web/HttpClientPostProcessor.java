@@ -9,6 +9,7 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
+import org.springframework.aop.scope.ScopedProxyFactoryBean;
 import org.springframework.beans.factory.FactoryBean;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.BeanPostProcessor;
@@ -70,7 +71,7 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
 
     @Override
     public Object postProcessBeforeInitialization(Object bean, String name) {
-        if (bean instanceof FactoryBean) {
+        if (bean instanceof FactoryBean && !(bean instanceof ScopedProxyFactoryBean)) { // whose target is a bean itself
             factories.add(name);
         }
         if (bean instanceof RestTemplate template) {

@@ -103,10 +103,9 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
         }
     }
 
-    /** Whether a filter or an interceptor has responded in place of the handler. */
+    /** Whether a filter has responded in place of the handler. */
     private boolean isIntercepted() {
-        Object depth = request.getAttribute(InterceptedCalls.DEPTH);
-        return depth == null || !depth.equals(InterceptedCalls.HANDLER)
+        return request.getAttribute(InterceptedCalls.DEPTH) == null || request.getAttribute(HANDLER) == null
                 && "dispatcherServlet".equals(request.getHttpServletMapping().getServletName());
     }
 
