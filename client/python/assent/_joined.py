@@ -174,7 +174,8 @@ class JoinedRequest:
         elif is_required and not scope.has_declared_work and not has_later_work:
             message = NO_CHANGE
         else:
-            if not route and not scope.has_declared_work and not has_later_work:
+            has_run = any(local.has_statements for local in members)  # a middleware may have copied ASGI's scope
+            if not (route or has_run or scope.has_declared_work or has_later_work):
                 warn_once(NO_HANDLER)
             return
         self.tx._tables.report(message.format(f"{self._request.method} {route}"), may_refuse=False)
