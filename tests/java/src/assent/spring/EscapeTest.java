@@ -19,6 +19,7 @@ import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.transaction.Transaction;
 import jakarta.transaction.TransactionManager;
+import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
@@ -37,6 +38,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import javax.sql.DataSource;
 import org.hibernate.Hibernate;
+import org.hibernate.Session;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.api.function.Executable;
@@ -62,6 +64,7 @@ import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionTemplate;
+import org.springframework.util.ReflectionUtils;
 
 /** A write that reaches another database than its transaction's is refused, or its rollback is flagged. */
 @ExtendWith(OutputCaptureExtension.class)
@@ -629,6 +632,19 @@ class EscapeTest {
                 key.set("bank-b");
                 Hibernate.initialize(entities.getReference(Account.class, account));
             });
+            Method update = ReflectionUtils.findMethod(Session.class, "update", Object.class);
+            if (update != null) { // Hibernate 7 lacks it
+                for (String later : List.of("bank-a", "bank-b")) {
+                    runAndFail(context, () -> {
+                        key.set("bank-a");
+                        Account detached = entities.find(Account.class, account);
+                        entities.clear();
+                        key.set(later);
+                        ReflectionUtils.invokeMethod(update, entities.unwrap(Session.class), detached);
+                    });
+                    assertEquals(later.equals("bank-b"), output.getAll().contains("updates a row of another database"));
+                }
+            }
             for (String later : List.of("bank-a", "replica", "bank-b")) {
                 run(context, () -> {
                     key.set("bank-a");

@@ -148,10 +148,11 @@ record LateCommitChecks(Service s) {
     private void checkReplays() {
         s.jta.setIntendedWork(Set.of());
         try {
-            for (String query : List.of("", "?replay=1")) {
+            for (String query : List.of("", "?replay=1", "?intercept=1")) {
+                forgetWarnings(s);
                 assertEquals(!query.isEmpty(), collectWarnings("assent.jta", "This may be", () -> s.run(true,
                         () -> s.context.getBean(RestTemplate.class).postForEntity(s.url + "/run/0" + query, null, String.class)))
-                        .toString().contains("a filter reports success"));
+                        .toString().contains("a filter or interceptor reports success"));
             }
         } finally {
             s.jta.setIntendedWork(Set.of(DoubtfulWork.FAILED_REQUESTS));
@@ -248,9 +249,13 @@ record LateCommitChecks(Service s) {
         assertEquals(1, readBalance(s.database, account));
     }
 
+    private static void forgetWarnings(Service service) {
+        ((Set<?>) new DirectFieldAccessor(service.jta).getPropertyValue("unseenWrites.doubts.warned")).clear();
+    }
+
     /** The work runs twice, and causes one warning with this text, or none. */
     static void assertWarns(Service service, String text, Code work) {
-        ((Set<?>) new DirectFieldAccessor(service.jta).getPropertyValue("unseenWrites.doubts.warned")).clear();
+        forgetWarnings(service);
         List<String> warnings = collectWarnings("assent.jta", "This may be", () -> List.of(work, work).forEach(Shop::run));
         assertEquals(text == null ? List.of() : List.of(true), warnings.stream().map(w -> w.contains("" + text)).toList(),
                 warnings.toString());

@@ -14,6 +14,7 @@ import jakarta.servlet.Filter;
 import jakarta.servlet.ServletRequestEvent;
 import jakarta.servlet.ServletRequestListener;
 import jakarta.servlet.http.HttpServletRequest;
+import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
 import java.math.BigDecimal;
 import java.sql.Timestamp;
@@ -53,6 +54,8 @@ import org.springframework.web.bind.annotation.PathVariable;
 import org.springframework.web.bind.annotation.RequestMapping;
 import org.springframework.web.bind.annotation.RestController;
 import org.springframework.web.client.RestTemplate;
+import org.springframework.web.servlet.HandlerInterceptor;
+import org.springframework.web.servlet.handler.MappedInterceptor;
 
 /** A service with steps, JPA and Spring Security. The tests run in its process, and pass it code by number. */
 @EnableAutoConfiguration
@@ -183,6 +186,16 @@ class Shop {
                 runScript(Integer.parseInt(request.getParameter("after")));
             }
         };
+    }
+
+    @Bean
+    MappedInterceptor cache() {
+        return new MappedInterceptor(null, new HandlerInterceptor() {
+            @Override
+            public boolean preHandle(HttpServletRequest request, HttpServletResponse response, Object handler) {
+                return request.getParameter("intercept") == null;
+            }
+        });
     }
 
     @Bean

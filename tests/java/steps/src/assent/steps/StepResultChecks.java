@@ -103,6 +103,10 @@ record StepResultChecks(Service s) {
         Code lastId = () -> s.jdbc().queryForList("select lastval() where false");
         LateCommitChecks.assertWarns(s, null, () -> s.run(true, step));
         if (s.database.startsWith("jdbc:postgresql")) { // MariaDB is one table, which a caller must not share with a step
+            Code draw = () -> s.jdbc().queryForList("select nextval('none'::text) where false");
+            Code tuning = () -> s.jdbc().execute("set local pg_trgm.similarity_threshold = 0.4");
+            LateCommitChecks.assertWarns(s, null, () -> s.run(true,
+                    () -> List.of(tuning, step, draw, lastId).forEach(Shop::run)));
             Map.of("lacks a variable", List.of(setting, step), "last generated id", List.of(step, lastId)).forEach(
                     (text, parts) -> LateCommitChecks.assertWarns(s, text, () -> s.run(true, () -> parts.forEach(Shop::run))));
         }

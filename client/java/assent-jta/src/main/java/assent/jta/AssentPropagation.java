@@ -462,7 +462,7 @@ public final class AssentPropagation {
         /** Not part of the API. The response reports success, although the request has reached no handler. */
         public void reportInterception() {
             if (!safe) {
-                jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "a filter reports success for "
+                jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "a filter or interceptor reports success for "
                         + "a joined request, so its caller commits alone. A cached response may be that of work which has been "
                         + "rolled back: let requests with Assent-Transaction pass caches and duplicate filters");
             }

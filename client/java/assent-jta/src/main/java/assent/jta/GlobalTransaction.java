@@ -63,8 +63,8 @@ final class GlobalTransaction implements Transaction {
     Supplier<String> route;
     /** They only warn. */
     final List<Runnable> commitChecks = new ArrayList<>();
-    /** How many steps, and requests with steps, it has called. */
-    int stepCalls;
+    /** The resources at which a step has run since its own last statement that may have generated an id. */
+    final Set<Resource> stepResources = new HashSet<>();
     /** The requests of clients that the interceptor has not got yet, each with its listed service. */
     final Map<Object, String> unclaimedRequests = new ConcurrentHashMap<>();
     /** How often an outermost one of those methods has begun or ended, and whether one is running. */
@@ -190,7 +190,6 @@ final class GlobalTransaction implements Transaction {
     void markCall(Savepoints.Crossing kind) {
         hasCalledOthers = true;
         hasCalledStep |= kind == Savepoints.Crossing.STEP;
-        stepCalls += kind == Savepoints.Crossing.STEP ? 1 : 0;
         for (Branch branch : completion.branches()) {
             if (branch.lease != null) {
                 branch.lease.markCall(kind);

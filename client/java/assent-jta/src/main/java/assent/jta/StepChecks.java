@@ -16,9 +16,11 @@ import java.util.regex.Pattern;
  */
 final class StepChecks {
     private static final Pattern UNDOES = Pattern.compile(Jdbc.LEADING + "rollback\\b");
-    private static final Pattern LAST_ID = Pattern.compile("(?i)\\b(?:lastval|currval|last_insert_id)\\s*\\((?!\\s*[\\w?])");
+    private static final Pattern LAST_ID = Pattern.compile("(?i)\\b(?:lastval|last_insert_id)\\s*\\(\\s*\\)");
+    private static final Pattern DRAWS_ID = Pattern.compile("(?i)\\b(?:insert|replace|merge|nextval|call)\\b");
     private static final Pattern SETTING = Pattern.compile(Jdbc.LEADING
-            + "(?:set\\s+(?:local\\s+|session\\s+)?(?:@\\w|\\w+\\.)|select\\s+set_config\\s*\\(\\s*(?:\\?|'\\w+\\.))");
+            + "(?:set\\s+(?:local\\s+|session\\s+)?(?:@\\w|(?!pg_|hnsw|ivfflat|auto_explain)\\w+\\.)"
+            + "|select\\s+set_config\\s*\\(\\s*(?:\\?|'\\w+\\.))");
 
     private final AssentJta jta;
     private final Session session;
@@ -26,8 +28,6 @@ final class StepChecks {
     private final GlobalTransaction transaction;
     private final Resource resource;
     private SQLException caught;
-    /** The count of its transaction's steps at its last write. */
-    private int stepsAtWrite;
     /** Whether it has set a variable of the application. */
     private boolean hasSetting;
     /** Whether a statement has tried to change rows. Otherwise only the server knows if a function has done so. */
@@ -63,12 +63,14 @@ final class StepChecks {
 
     /** Call it after each statement of the application, with its error or null. The outbox expects some errors of its own. */
     void noteStatement(String sql, SQLException error) {
-        if (transaction.stepCalls > stepsAtWrite && sql != null && OwnSql.find() == null) {
+        if (transaction.stepResources.contains(resource) && sql != null && OwnSql.find() == null) {
             if (LAST_ID.matcher(sql).find()) {
                 jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, Refusal.NEVER, "a statement at " + resource.name() + " asks for the "
                         + "last generated id after a step, which has its own connection. Let the step return its id");
             }
-            stepsAtWrite = Jdbc.startsWithWrite(sql) ? transaction.stepCalls : stepsAtWrite;
+            if (DRAWS_ID.matcher(sql).find()) {
+                transaction.stepResources.remove(resource);
+            }
         }
         hasSetting = hasSetting || sql != null && OwnSql.find() == null && SETTING.matcher(sql).lookingAt();
         if (error != null && OwnSql.find() == null) {
@@ -125,6 +127,7 @@ final class StepChecks {
                 jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, Refusal.NEVER, "a step has its own connection to " + resource.name()
                         + ", which lacks a variable that its caller has set. Set that in the step and its callbacks too");
             }
+            caller.stepResources.add(resource);
             long earlier = lease == null ? 0 : lease.tables().countStatements();
             if (lease != null || caller.holdsEntities) {
                 caller.stepUses.add(new Use(resource, tables.listTables(wrote), earlier, step.doubt()));

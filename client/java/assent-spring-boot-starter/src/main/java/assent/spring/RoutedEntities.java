@@ -32,9 +32,9 @@ import org.hibernate.event.spi.MergeEventListener;
 import org.hibernate.event.spi.PersistContext;
 import org.hibernate.event.spi.PersistEvent;
 import org.hibernate.event.spi.PersistEventListener;
+import org.springframework.beans.BeanWrapperImpl;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
-import org.springframework.util.ReflectionUtils;
 
 /**
  * Under JTA, Hibernate asks a routing data source for each statement, and so writes an entity to the database that is chosen
@@ -104,8 +104,14 @@ final class RoutedEntities implements PersistEventListener, MergeEventListener {
                     session.getJdbcCoordinator().afterStatementExecution();
                 }
                 if (isSave) {
-                    noteNewEntity(session,
-                            ReflectionUtils.invokeMethod(ReflectionUtils.findMethod(event.getClass(), "getObject"), event));
+                    Object entity = new BeanWrapperImpl(event).getPropertyValue("object");
+                    DataSource earlier = entity == null ? null : origins.get(new Identity(entity, null));
+                    noteNewEntity(session, entity);
+                    if (earlier != null && !type.eventName().equals("save") && earlier != origins.get(new Identity(entity, null))
+                            && !Routes.isReplica(jta, earlier)) {
+                        jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, Refusal.NEVER, "a detached " + entity.getClass().getName()
+                                + " updates a row of another database than its own, because a router has changed its target");
+                    }
                 }
             }));
         }

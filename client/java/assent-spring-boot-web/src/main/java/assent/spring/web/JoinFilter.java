@@ -24,9 +24,9 @@ import org.springframework.web.filter.OncePerRequestFilter;
 
 /** Runs a request in the transaction of its caller. Other requests pass, unless their path requires one. */
 final class JoinFilter extends OncePerRequestFilter implements Ordered {
+    static final String PATTERN = "org.springframework.web.servlet.HandlerMapping.bestMatchingPattern";
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final int REFUSAL_CHARACTERS_MAX = 500;
-    private static final String PATTERN = "org.springframework.web.servlet.HandlerMapping.bestMatchingPattern";
 
     /** Null if joining is off. The handler must not run then, because its work would commit by itself. */
     private final AssentPropagation propagation;

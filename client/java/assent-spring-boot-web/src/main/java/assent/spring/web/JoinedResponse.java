@@ -6,12 +6,17 @@ import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
 import java.net.URI;
+import java.util.Objects;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 import org.springframework.web.util.ContentCachingResponseWrapper;
 
 /** The response to a joined request. It is held until the vote, and its status decides what becomes of the request's work. */
 final class JoinedResponse extends ContentCachingResponseWrapper {
     private static final String HANDLER = "org.springframework.web.servlet.HandlerMapping.bestMatchingHandler";
+    /** Those on which {@link ParticipantInterceptor} has run. A handler mapping may lack it. */
+    private static final Set<String> WATCHED_ROUTES = ConcurrentHashMap.newKeySet();
 
     private final HttpServletRequest request;
     private final AssentPropagation.Joined joined;
@@ -103,9 +108,17 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
         }
     }
 
-    /** Whether a filter has responded in place of the handler. */
+    /** Whether a filter or an interceptor has responded in place of the handler. */
     private boolean isIntercepted() {
-        return request.getAttribute(InterceptedCalls.DEPTH) == null || request.getAttribute(HANDLER) == null
+        Object depth = request.getAttribute(InterceptedCalls.DEPTH);
+        if (request.getAttribute(JoinFilter.PATTERN) instanceof String route) {
+            if (Objects.equals(depth, InterceptedCalls.HANDLER)) {
+                WATCHED_ROUTES.add(route);
+                return false;
+            }
+            return WATCHED_ROUTES.contains(route);
+        }
+        return depth == null || request.getAttribute(HANDLER) == null
                 && "dispatcherServlet".equals(request.getHttpServletMapping().getServletName());
     }
 
