@@ -29,7 +29,7 @@ typedef void (*guard_server_runner)(struct guard_server *s, char *const argv[]);
 /* Defined only in test programs, which need neither durability nor a fresh installation. */
 extern const struct guard_server_shortcuts {
     void (*initialise)(struct guard_server *s, char *const argv[], guard_server_runner run);
-    const char *options[GUARD_SERVER_KINDS][4]; /* further ones of the server; NULL ends them */
+    const char *options[GUARD_SERVER_KINDS][3]; /* further ones of the server; NULL ends them */
 } guard_server_shortcuts __attribute__((weak));
 
 /* Is the server installed, with what it needs? */

@@ -180,8 +180,7 @@ class MySql(Server):
         self.storage = ["--no-defaults", f"--datadir={self.folder}/data", f"--tmpdir={self.folder}",
                         "--innodb-flush-method=nosync", "--auto-generate-certs=OFF" if mysqld else "--innodb-log-file-size=16M"]
         self.settings = ["innodb-buffer-pool-size=32M", "innodb-flush-log-at-trx-commit=0", "skip-log-bin",
-                         "skip-performance-schema", "max-connections=300",
-                         "mysqlx=OFF" if mysqld else "innodb-use-native-aio=0", *settings]  # see server_shortcuts.c
+                         "skip-performance-schema", "max-connections=300", *(["mysqlx=OFF"] if mysqld else []), *settings]
 
     def initialize(self):
         if self.mysqld:

@@ -71,9 +71,7 @@ static void initialise(struct guard_server *s, char *const argv[], guard_server_
         run_or_exit((char *[]){"cp", "-a", template, data, NULL});
 }
 
-/* With io_uring, MariaDB 10.11.19 sometimes crashes in a thread of its own on Linux 7.3. */
 const struct guard_server_shortcuts guard_server_shortcuts = {
     .initialise = initialise,
-    .options = {[GUARD_SERVER_MARIADB] = {"--innodb-flush-method=nosync", "--debug-no-sync",
-                                          "--innodb-use-native-aio=0"},
+    .options = {[GUARD_SERVER_MARIADB] = {"--innodb-flush-method=nosync", "--debug-no-sync"},
                 [GUARD_SERVER_MYSQL] = {"--innodb-flush-method=nosync"}}};
