@@ -2,6 +2,11 @@
 # the servers in sbin, and what deploy/setup.sh installs from conda-forge.
 set(tools /opt/assent-test/bin)
 set(ENV{PATH} "$ENV{PATH}:/usr/sbin:/sbin:${tools}")
+# deploy/setup.sh says when and why it makes this copy.
+if(EXISTS /opt/assent-mariadb/mariadbd)
+    set(ENV{PATH} "/opt/assent-mariadb:$ENV{PATH}")
+    set(ENV{MYSQLD_BOOTSTRAP} /opt/assent-mariadb/mariadbd)
+endif()
 if(NOT DEFINED ENV{ASSENT_MYSQLD} AND EXISTS ${tools}/mysqld)
     set(ENV{ASSENT_MYSQLD} ${tools}/mysqld)
 endif()

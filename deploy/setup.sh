@@ -9,6 +9,7 @@ set -eu
 
 list=$(dirname "$0")/packages.txt
 tools=/opt/assent-test # MySQL and helm; cmake/test_environment.cmake passes them to the tests
+mariadb_copy=/opt/assent-mariadb/mariadbd
 services='etcd postgresql pgbouncer prometheus rabbitmq-server epmd'
 servers='postgresql(-[0-9]+|-common)?|(etcd|mariadb|mysql|redis|rabbitmq)-server[^ ]*|pgbouncer|prometheus'
 export LC_ALL=C
@@ -162,6 +163,28 @@ set_up_conda_tool() {
         die "micromamba failed"
 }
 
+# InnoDB elides locks on processors with Intel TSX, where it has crashed and corrupted indexes under plain SQL.
+# No option turns that off, so tests and demonstrations run a copy of the server that does not detect TSX.
+set_up_mariadb_copy() {
+    original=/usr/sbin/mariadbd
+    grep -qsw rtm /proc/cpuinfo && [ -x $original ] || return 0
+    [ "$(stat -c %Y $original)" != "$(stat -c %Y $mariadb_copy 2>/dev/null)" ] || return 0
+    # The instructions are `cpuid; shr $11, %ebx; and $1, %ebx`.  In the copy, the last one has the operand 0.
+    offset=$(grep -obUaP '\x0f\xa2\xc1\xeb\x0b\x83\xe3\x01' $original | cut -d: -f1)
+    case $offset in '' | *[!0-9]*)
+        say "cannot turn off Intel TSX for this build of MariaDB, which may therefore crash in tests"
+        [ ! -e $mariadb_copy ] || as_root rm $mariadb_copy
+        return
+        ;;
+    esac
+    say "a copy of MariaDB that does not use Intel TSX will be put into $mariadb_copy"
+    require_root
+    as_root install -D $original $mariadb_copy.new
+    as_root dd if=/dev/zero of=$mariadb_copy.new bs=1 count=1 seek=$((offset + 7)) conv=notrunc status=none
+    as_root touch -r $original $mariadb_copy.new
+    as_root mv $mariadb_copy.new $mariadb_copy
+}
+
 [ "${ASSENT_SETUP:-}" != no ] || exit 0
 for group in "$@"; do
     grep -q "^# --- $group:" "$list" || die "$list has no group '$group'"
@@ -174,5 +197,6 @@ if command -v apt-get >/dev/null && command -v dpkg-query >/dev/null; then
 else
     say "this system has no apt: install the equivalents of $list yourself (groups: $groups)"
 fi
+case " $groups " in *" databases "*) set_up_mariadb_copy ;; esac
 case " $groups " in *" test "*) set_up_conda_tool mysqld mysql-server=8.4 ;; esac
 case " $groups " in *" integration "*) set_up_conda_tool helm kubernetes-helm=3 ;; esac

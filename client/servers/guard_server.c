@@ -37,7 +37,8 @@ static bool like_mysql(enum guard_server_kind kind)
 
 static bool find(const char *name, char path[256])
 {
-    const char *patterns[] = {"/usr/lib/postgresql/*/bin/%s", "/usr/bin/%s", "/usr/sbin/%s",
+    const char *patterns[] = {"/opt/assent-mariadb/%s", /* see deploy/setup.sh */
+                              "/usr/lib/postgresql/*/bin/%s", "/usr/bin/%s", "/usr/sbin/%s",
                               "/usr/local/bin/%s"};
     for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++) {
         char pattern[128];
@@ -120,6 +121,8 @@ static pid_t spawn(struct guard_server *s, enum guard_server_kind kind, const ch
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     /* MariaDB deletes the temporary tables of others when it starts in the same folder */
     if (setenv("TMPDIR", s->dir, 1) != 0)
+        _exit(127);
+    if (kind == GUARD_SERVER_MARIADB && setenv("MYSQLD_BOOTSTRAP", s->program, 1) != 0)
         _exit(127);
     if (freopen(log, "a", stdout) == NULL || freopen(log, "a", stderr) == NULL || chdir(s->dir) != 0)
         _exit(127);

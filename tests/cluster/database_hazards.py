@@ -141,7 +141,12 @@ def opposite_transfers_in_one_database_commit(cluster, name, server):
 
 
 def opposite_at_transfers_in_one_database_commit(cluster, name, server):
-    until(lambda: cluster.send("POST", f"/api/v1/resource/{name}/at/enrol", {"table": "account"})[0] == 200, "enrolment")
+    def enrol():
+        status, text = cluster.send("POST", f"/api/v1/resource/{name}/at/enrol", {"table": "account"})
+        assert status == 200, text
+        return True
+
+    until(enrol, "enrolment", tolerate=AssertionError)
     define(cluster, "within", (name, DEBIT), (name, CREDIT), mode="AT")
     assert execute_all(cluster, "within", [{"from": 1 + i % 2, "to": 2 - i % 2} for i in range(8)]) == ["COMMITTED"] * 8
     assert execute_all(cluster, "within", [{"from": 1, "to": 9}]) == ["ROLLED_BACK"]

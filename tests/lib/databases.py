@@ -19,7 +19,9 @@ from processes import PATIENCE_S, free_ports, is_listening, until
 POSTGRESQL = max(glob.glob("/usr/lib/postgresql/*/bin/initdb"), default="/usr/lib/postgresql/bin/initdb").removesuffix("/initdb")
 # The servers refuse to run as root.
 UNPRIVILEGED = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups"] if os.geteuid() == 0 else []
-ENVIRONMENT = {"PGCLIENTENCODING": "UTF8", "PATH": f"{os.environ['PATH']}:/usr/sbin"}
+# deploy/setup.sh says when and why it puts a copy of MariaDB into /opt.
+ENVIRONMENT = {"PGCLIENTENCODING": "UTF8", "PATH": f"/opt/assent-mariadb:{os.environ['PATH']}:/usr/sbin",
+               "MYSQLD_BOOTSTRAP": "mariadbd"}
 
 
 class Server(contextlib.AbstractContextManager):
