@@ -19,6 +19,13 @@
     "update " table " set state = " state ", token = " token ", update_time = " now GUARD_SQL_WHERE(xid,     \
                                                                                                     branch)
 
+#define GUARD_SQL_BEGIN "start transaction"
+
+/* The detail of an error, for printf() with the table's name. */
+#define GUARD_SQL_NO_ROW                                                                                     \
+    "the guard row is no longer in %s: let the work restore the search path or database, or name the "       \
+    "table with its schema"
+
 /* The savepoint is gone once anything has ended the transaction. */
 #define GUARD_SQL_SAVEPOINT          "savepoint assent_guard"
 #define GUARD_SQL_SAVEPOINT_RELEASE  "release " GUARD_SQL_SAVEPOINT

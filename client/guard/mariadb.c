@@ -21,11 +21,13 @@ struct guard_mariadb {
     MYSQL *conn;
     uint32_t wait_s;
     unsigned long session_wait_s; /* MySQL: the session's own limit, to be put back; 0: it is unchanged */
+    bool suspends_autocommit;
 };
 
 #define MYSQL_QUERY_TIMEOUT   3024 /* max_execution_time */
 #define MYSQL_SESSION_TIMEOUT 4031 /* wait_timeout has closed the connection */
 #define KEYED_TABLES          251
+#define ONLY                  " and no chain no release" /* whatever completion_type says */
 
 static const struct {
     unsigned number;
@@ -146,15 +148,16 @@ static int find_row(MYSQL *conn, const char *sql, bool *found, struct assent_gua
     return rc;
 }
 
-/* Without a unique key every insert succeeds, so that each repetition would count as the first call.  The
- * tables that have passed are remembered by a hash; one that is displaced is only checked again. */
-static int check_key(MYSQL *conn, const char *table, const char *column, struct assent_guard_result *result)
+/* Without a unique key every insert succeeds, so that each repetition would count as the first call.  So would
+ * the repetition of a failed call if no rollback removed its row.  The tables that have passed are remembered
+ * by a hash; one that is displaced is only checked again. */
+static int check_table(MYSQL *conn, const char *table, const char *column, struct assent_guard_result *result)
 {
     static _Atomic uint64_t passed[KEYED_TABLES];
     const char *dot = strchr(table, '.');
     const uint64_t hash = hash_text(
         hash_text(hash_text(hash_text(conn->port, conn->host), conn->unix_socket), conn->db), table);
-    char sql[ASSENT_GUARD_TABLE_MAX + 128];
+    char sql[ASSENT_GUARD_TABLE_MAX + 320];
     bool found;
     if (passed[hash % KEYED_TABLES] == hash)
         return ASSENT_OK;
@@ -173,6 +176,18 @@ static int check_key(MYSQL *conn, const char *table, const char *column, struct 
                  "the table %s lacks its unique key, as after a copy: add it", table);
         return ASSENT_CORRUPT;
     }
+    snprintf(sql, sizeof sql,
+             "select 1 from information_schema.tables join information_schema.engines using (engine) "
+             "where table_schema = coalesce(nullif('%.*s', ''), database()) and table_name = '%s' "
+             "and transactions = 'NO'",
+             dot != NULL ? (int)(dot - table) : 0, table, dot != NULL ? dot + 1 : table);
+    if ((rc = find_row(conn, sql, &found, result)) != ASSENT_OK)
+        return rc;
+    if (found) {
+        snprintf(result->detail, sizeof result->detail,
+                 "the table %s has an engine without transactions: convert it to InnoDB", table);
+        return ASSENT_CORRUPT;
+    }
     passed[hash % KEYED_TABLES] = hash;
     return ASSENT_OK;
 }
@@ -189,12 +204,14 @@ static int mariadb_insert(void *db, const struct assent_guard_barrier *row, bool
              literal(t[2], row->branch), literal(t[3], row->op), literal(t[4], row->barrier_id),
              literal(t[5], row->reason));
     struct assent_guard_result trial = *result;
-    int rc = run(m->conn, sql, NULL, &trial);
+    int rc = check_table(m->conn, row->table, "gid", &trial);
+    if (rc == ASSENT_OK)
+        rc = run(m->conn, sql, NULL, &trial);
     *inserted = rc == ASSENT_OK;
     if (rc == ASSENT_EXISTS)
         return ASSENT_OK;
     *result = trial;
-    return rc == ASSENT_OK ? check_key(m->conn, row->table, "gid", result) : rc;
+    return rc;
 }
 
 /* A locking read sees the newest committed row whatever the snapshot. */
@@ -256,19 +273,22 @@ static int mariadb_put(void *db, const struct assent_guard_call *call, enum asse
     char sql[2048], limit[64], t[2][LITERAL_BYTES];
     const bool returns = mariadb_connection(m->conn);
     long calls = 0;
+    int rc = check_table(m->conn, branch_table(call), "xid", result);
+    if (rc != ASSENT_OK)
+        return rc;
     snprintf(sql, sizeof sql, "%s" GUARD_SQL_MYSQL_PUT("%s", "%s", "%s", "%d", "%" PRIu64) "%s",
              wait_limit(m, limit), branch_table(call), literal(t[0], call->gid), literal(t[1], call->branch),
              (int)state, call->token, returns ? GUARD_SQL_RETURNING : "");
     if (!returns) {
-        int rc = run(m->conn, sql, NULL, result);
+        rc = run(m->conn, sql, NULL, result);
         if (rc != ASSENT_OK)
             return rc;
         snprintf(sql, sizeof sql, GUARD_SQL_LOCK(GUARD_SQL_PUT_COLUMNS, "%s", "%s", "%s"), branch_table(call),
                  t[0], t[1]);
     }
-    int rc = row_run(m->conn, sql, row, &calls, result);
+    rc = row_run(m->conn, sql, row, &calls, result);
     row->found = calls != 1;
-    return rc == ASSENT_OK ? check_key(m->conn, branch_table(call), "xid", result) : rc;
+    return rc;
 }
 
 static int mariadb_lock(void *db, const struct assent_guard_call *call, struct assent_guard_row *row,
@@ -288,14 +308,23 @@ static int mariadb_set(void *db, const struct assent_guard_call *call, enum asse
     char sql[1024], t[2][LITERAL_BYTES];
     snprintf(sql, sizeof sql, GUARD_SQL_MYSQL_SET("%s", "%d", "%" PRIu64, "%s", "%s"), branch_table(call),
              (int)state, token, literal(t[0], call->gid), literal(t[1], call->branch));
-    return run(m->conn, sql, NULL, result);
+    const int rc = run(m->conn, sql, NULL, result);
+    /* "Rows matched: 0  Changed: 0  Warnings: 0", in the session's language */
+    const char *info = rc == ASSENT_OK && mysql_affected_rows(m->conn) == 0 ? mysql_info(m->conn) : NULL;
+    if (info == NULL || info[strcspn(info, "0123456789")] != '0')
+        return rc;
+    snprintf(result->detail, sizeof result->detail, GUARD_SQL_NO_ROW, branch_table(call));
+    return ASSENT_CORRUPT;
 }
 
-/* With autocommit off every statement is in a transaction, also the first. */
+/* With autocommit off every statement is in a transaction, also the first.  An error carries no status,
+ * although a deadlock ends the transaction. */
 static bool mariadb_open(void *db)
 {
     const struct guard_mariadb *m = db;
     unsigned status = 0;
+    if (mysql_errno(m->conn) != 0)
+        (void)mysql_query(m->conn, "do 0");
     if (mariadb_get_infov(m->conn, MARIADB_CONNECTION_SERVER_STATUS, &status) != 0)
         return false;
     return (status & SERVER_STATUS_IN_TRANS) != 0 || (status & SERVER_STATUS_AUTOCOMMIT) == 0;
@@ -334,7 +363,7 @@ static int mariadb_commit(void *db, struct assent_guard_result *result)
 {
     struct guard_mariadb *m = db;
     restore_session_wait(m);
-    int rc = run(m->conn, "commit", NULL, result);
+    int rc = run(m->conn, "commit" ONLY, NULL, result);
     return rc == ASSENT_UNREACHABLE ? ASSENT_UNKNOWN_OUTCOME : rc;
 }
 
@@ -342,7 +371,7 @@ static void mariadb_rollback(void *db)
 {
     struct guard_mariadb *m = db;
     restore_session_wait(m);
-    (void)mysql_rollback(m->conn); /* a lost connection rolls back by itself */
+    (void)mysql_query(m->conn, "rollback" ONLY); /* a lost connection rolls back by itself */
 }
 
 static int mariadb_begin(void *db, uint32_t wait_ms, struct assent_guard_result *result)
@@ -458,10 +487,43 @@ int assent_guard_mariadb_branch(struct st_mysql *conn, const struct assent_guard
     return rc;
 }
 
+/* Those that the work has left unread, as of a CALL, would prevent the commit and the rollback. */
+static int skip_results(MYSQL *conn, struct assent_guard_result *result)
+{
+    for (;;) {
+        if (conn->status == MYSQL_STATUS_GET_RESULT) {
+            MYSQL_RES *rows = mysql_store_result(conn);
+            if (rows == NULL)
+                return assent_guard_mariadb_error(conn, result);
+            mysql_free_result(rows);
+        }
+        if (!mysql_more_results(conn))
+            return ASSENT_OK;
+        if (mysql_next_result(conn) != 0)
+            return assent_guard_mariadb_error(conn, result);
+    }
+}
+
+/* The transaction begins by turning autocommit off.  If a deadlock ends it and the work goes on, those
+ * statements do not commit by themselves. */
 static int execute_statement(void *db, const char *sql, struct assent_guard_result *result)
 {
-    const struct guard_mariadb *m = db;
-    return run(m->conn, sql, NULL, result);
+    struct guard_mariadb *m = db;
+    if (strcmp(sql, GUARD_SQL_BEGIN) == 0) {
+        const int rc = run(m->conn, "set autocommit = 0", NULL, result);
+        m->suspends_autocommit = m->suspends_autocommit || rc == ASSENT_OK;
+        return rc;
+    }
+    const int rc = skip_results(m->conn, result);
+    return rc == ASSENT_OK ? run(m->conn, sql, NULL, result) : rc;
+}
+
+/* This commits what is still open.  If it fails, the application's later statements would never commit. */
+static void restore_autocommit(MYSQL *conn, bool has_committed)
+{
+    if ((!has_committed && mysql_query(conn, "rollback" ONLY) != 0) ||
+        mysql_query(conn, "set autocommit = 1") != 0)
+        (void)mariadb_cancel(conn);
 }
 
 int assent_guard_mariadb_run(struct st_mysql *conn, const struct assent_guard_call *call,
@@ -470,6 +532,8 @@ int assent_guard_mariadb_run(struct st_mysql *conn, const struct assent_guard_ca
     struct guard_mariadb m = {.conn = conn};
     my_bool was = set_reconnect(conn, 0);
     int rc = assent_guard_run(&store, execute_statement, &m, call, work, data, result);
+    if (m.suspends_autocommit)
+        restore_autocommit(conn, rc == ASSENT_OK && result->verdict <= ASSENT_GUARD_EMPTY);
     (void)set_reconnect(conn, was);
     return rc;
 }

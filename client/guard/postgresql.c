@@ -186,11 +186,21 @@ static int pq_set(void *db, const struct assent_guard_call *call, enum assent_gu
     snprintf(state_text, sizeof state_text, "%d", (int)state);
     snprintf(token, sizeof token, "%" PRIu64, new_token);
     snprintf(sql, sizeof sql, GUARD_SQL_POSTGRESQL_SET("%s"), branch_table(call));
-    return run(db, sql, 4, values, NULL, result);
+    PGresult *answer = NULL;
+    int rc = run(db, sql, 4, values, &answer, result);
+    if (rc == ASSENT_OK && strcmp(PQcmdTuples(answer), "0") == 0) {
+        snprintf(result->detail, sizeof result->detail, GUARD_SQL_NO_ROW, branch_table(call));
+        rc = ASSENT_CORRUPT;
+    }
+    PQclear(answer);
+    return rc;
 }
 
+/* libpq knows the status only when all results have been read, as the next statement would do. */
 static bool pq_open(void *db)
 {
+    if (PQtransactionStatus(db) == PQTRANS_ACTIVE)
+        PQclear(PQexec(db, ""));
     return PQtransactionStatus(db) == PQTRANS_INTRANS;
 }
 

@@ -5,12 +5,23 @@
 #include <hiredis/hiredis.h>
 
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "assent/guard.h"
 #include "client/guard/scope.h"
+
+/* The last argument of every script is a number, which it appends to its word.  Another command's reply,
+ * which the application has left unread, therefore cannot pass for ours. */
+#define NUMBERED_SCRIPT                                                                                      \
+    "local function run() %s%s%s end\n"                                                                      \
+    "local said = run()\n"                                                                                   \
+    "return type(said) == 'table' and said or said .. ' ' .. ARGV[#ARGV]\n"
+#define ARGUMENTS_MAX 16
+/* As from redis.error_reply() and redis.pcall(). */
+#define PASS_ERROR "if type(said) == 'table' and said.err then return said end\n"
 
 /* KEYS: own row, origin's row, the caller's key.  ARGV: "1" if there is an origin, ttl, the
  * caller's argument, own mark.  An undo without its forward call leaves both rows, so that the
@@ -24,11 +35,11 @@ static const char script_head[] = "local own = redis.call('GET', KEYS[1])\n"
                                   "  return 'EMPTY'\n"
                                   "end\n"
                                   "local function effect(key, arg)\n";
-static const char script_tail[] = "\nend\n"
-                                  "local said = effect(KEYS[3], ARGV[3])\n"
-                                  "if said == 'FAILURE' then return 'REFUSED' end\n"
-                                  "redis.call('SET', KEYS[1], ARGV[4], 'EX', ARGV[2])\n"
-                                  "return 'RUN'\n";
+static const char script_tail[] =
+    "\nend\n"
+    "local said = effect(KEYS[3], ARGV[3])\n" PASS_ERROR "if said == 'FAILURE' then return 'REFUSED' end\n"
+    "redis.call('SET', KEYS[1], ARGV[4], 'EX', ARGV[2])\n"
+    "return 'RUN'\n";
 /* Lua's numbers are doubles: above 2^53 the sum is Redis's own, and taken back if it fell
  * below zero. */
 static const char adjust_body[] = "if redis.call('EXISTS', key) == 0 then return 'FAILURE' end\n"
@@ -87,7 +98,7 @@ static const char branch_head[] =
                "if means ~= 'RUN' then put(state) return means end\n"
                "local function effect(key, arg)\n";
 static const char branch_tail[] = "\nend\n"
-                                  "local said = effect(KEYS[3], ARGV[5])\n"
+                                  "local said = effect(KEYS[3], ARGV[5])\n" PASS_ERROR
                                   "if said == 'FAILURE' and not state and ARGV[2] ~= '0' then\n"
                                   "  redis.call('HSET', KEYS[2], 'refused', ARGV[2], 'attempt', ARGV[10])\n"
                                   "  if ARGV[3] ~= '0' then redis.call('EXPIRE', KEYS[2], ARGV[3]) end\n"
@@ -96,7 +107,8 @@ static const char branch_tail[] = "\nend\n"
                                   "put(tostring(tonumber(ARGV[1]) + 1))\n"
                                   "return 'RUN'\n";
 static const char outcome_script[] =
-    ROW_SCRIPT "if not state or (shared and not row[1]) then put(state or '4', '0') end\n"
+    ROW_SCRIPT "if state and not state:match('^[1-4]$') then return 'CORRUPT' end\n"
+               "if not state or (shared and not row[1]) then put(state or '4', '0') end\n"
                "if state == '1' or state == '2' then return 'COMMITTED' end\n"
                "return 'ABORTED'\n";
 
@@ -138,22 +150,49 @@ static int lost(const redisContext *redis, int when_io, struct assent_guard_resu
     }
 }
 
-/* Run a script and give its word.  ASSENT_OK: `word` is what the script returned. */
-static int eval(redisContext *redis, int argc, const char **argv, char word[16],
-                struct assent_guard_result *result)
+static int read_word(redisContext *redis, const redisReply *reply, const char *number, char word[16],
+                     struct assent_guard_result *result)
 {
+    if (reply->type == REDIS_REPLY_ERROR)
+        return error_of(reply->str, result);
+    const char *space = reply->type == REDIS_REPLY_STRING ? strchr(reply->str, ' ') : NULL;
+    if (space == NULL || strcmp(space + 1, number) != 0) { /* all later replies would be shifted too */
+        redis->err = REDIS_ERR_OTHER;
+        snprintf(redis->errstr, sizeof redis->errstr,
+                 "the connection had an unread reply or an open MULTI when the guard used it: reconnect");
+        return lost(redis, ASSENT_UNKNOWN_OUTCOME, result);
+    }
+    snprintf(word, 16, "%.*s", (int)(space - reply->str), reply->str);
+    if (strcmp(word, "CORRUPT") != 0)
+        return ASSENT_OK;
+    snprintf(result->detail, sizeof result->detail, "guard row with an unknown state");
+    return ASSENT_CORRUPT;
+}
+
+/* Run the script that consists of `parts`.  `args` begin with the number of keys, and end at a NULL.
+ * ASSENT_OK: `word` is what the script returned. */
+static int eval(redisContext *redis, const char *const parts[3], const char *const args[ARGUMENTS_MAX],
+                char word[16], struct assent_guard_result *result)
+{
+    static atomic_ulong calls;
     if (redis->err != 0)
         return lost(redis, ASSENT_UNREACHABLE, result);
+    const size_t size = sizeof NUMBERED_SCRIPT + strlen(parts[0]) + strlen(parts[1]) + strlen(parts[2]);
+    char *script = malloc(size), number[24];
+    if (script == NULL)
+        return ASSENT_NOMEM;
+    snprintf(script, size, NUMBERED_SCRIPT, parts[0], parts[1], parts[2]);
+    snprintf(number, sizeof number, "%lu", ++calls);
+    const char *argv[ARGUMENTS_MAX + 3] = {"EVAL", script};
+    int argc = 2;
+    for (size_t i = 0; i < ARGUMENTS_MAX && args[i] != NULL; i++)
+        argv[argc++] = args[i];
+    argv[argc++] = number;
     redisReply *reply = redisCommandArgv(redis, argc, argv, NULL);
+    free(script);
     if (reply == NULL)
         return lost(redis, ASSENT_UNKNOWN_OUTCOME, result);
-    int rc = ASSENT_OK;
-    if (reply->type == REDIS_REPLY_ERROR)
-        rc = error_of(reply->str, result);
-    else if (reply->type != REDIS_REPLY_STRING && reply->type != REDIS_REPLY_STATUS)
-        rc = ASSENT_PROTOCOL;
-    else
-        snprintf(word, 16, "%s", reply->str);
+    const int rc = read_word(redis, reply, number, word, result);
     freeReplyObject(reply);
     return rc;
 }
@@ -189,14 +228,8 @@ int assent_guard_redis_eval(struct redisContext *redis, struct assent_guard_call
     key_make(own, call, call->op, use);
     key_make(other, call, origin != NULL ? origin : call->op, use);
     snprintf(ttl, sizeof ttl, "%" PRIu32, ttl_s);
-    size_t size = sizeof script_head + strlen(lua) + sizeof script_tail;
-    char *script = malloc(size);
-    if (script == NULL)
-        return ASSENT_NOMEM;
-    snprintf(script, size, "%s%s%s", script_head, lua, script_tail);
-    const char *argv[] = {"EVAL", script, "3", own, other, key, origin != NULL ? "1" : "0", ttl, arg, "op"};
-    int rc = eval(redis, (int)(sizeof argv / sizeof argv[0]), argv, word, result);
-    free(script);
+    const char *args[ARGUMENTS_MAX] = {"3", own, other, key, origin != NULL ? "1" : "0", ttl, arg, "op"};
+    int rc = eval(redis, (const char *[]){script_head, lua, script_tail}, args, word, result);
     if (rc == ASSENT_OK)
         rc = verdict_of(word, result);
     /* Each script is a transaction of its own: after an error the next attempt is of the
@@ -228,8 +261,8 @@ int assent_guard_redis_prepared(struct redisContext *redis, const struct assent_
     snprintf(msg.branch, sizeof msg.branch, "00");
     key_make(own, &msg, "msg", 1);
     snprintf(ttl, sizeof ttl, "%" PRIu32, ttl_s);
-    const char *argv[] = {"EVAL", prepared_script, "1", own, ttl};
-    int rc = eval(redis, (int)(sizeof argv / sizeof argv[0]), argv, word, result);
+    const char *args[ARGUMENTS_MAX] = {"1", own, ttl};
+    int rc = eval(redis, (const char *[]){prepared_script, "", ""}, args, word, result);
     if (rc == ASSENT_OK)
         result->outcome = strcmp(word, "COMMITTED") == 0 ? ASSENT_GUARD_COMMITTED : ASSENT_GUARD_ABORTED;
     return rc;
@@ -276,23 +309,13 @@ int assent_guard_redis_branch(struct redisContext *redis, const struct assent_gu
     if (lua == NULL || key == NULL || arg == NULL || class == ASSENT_GUARD_CLASS_NR)
         return ASSENT_INVALID;
     snprintf(class_text, sizeof class_text, "%d", (int)class);
-    size_t size = sizeof branch_head + strlen(lua) + sizeof branch_tail;
-    char *script = malloc(size);
-    if (script == NULL)
-        return ASSENT_NOMEM;
-    snprintf(script, size, "%s%s%s", branch_head, lua, branch_tail);
-    const char *argv[12 + ASSENT_GUARD_TOMBSTONE] = {
-        "EVAL", script, "3", row.plain, row.scoped, key, class_text, row.token, row.ttl, row.begun, arg};
+    const char *args[ARGUMENTS_MAX] = {"3",       row.plain, row.scoped, key, class_text,
+                                       row.token, row.ttl,   row.begun,  arg};
     for (int s = ASSENT_GUARD_TRIED; s <= ASSENT_GUARD_TOMBSTONE; s++)
-        argv[10 + s] = assent_guard_verdict_name(assent_guard_verdict_of((enum assent_guard_state)s, class));
+        args[8 + s] = assent_guard_verdict_name(assent_guard_verdict_of((enum assent_guard_state)s, class));
     snprintf(attempt, sizeof attempt, "%" PRIu32, scope_get_attempt(call));
-    argv[11 + ASSENT_GUARD_TOMBSTONE] = attempt;
-    rc = eval(redis, (int)(sizeof argv / sizeof argv[0]), argv, word, result);
-    free(script);
-    if (rc == ASSENT_OK && strcmp(word, "CORRUPT") == 0) {
-        snprintf(result->detail, sizeof result->detail, "guard row with an unknown state");
-        return ASSENT_CORRUPT;
-    }
+    args[9 + ASSENT_GUARD_TOMBSTONE] = attempt;
+    rc = eval(redis, (const char *[]){branch_head, lua, branch_tail}, args, word, result);
     return rc == ASSENT_OK ? verdict_of(word, result) : rc;
 }
 
@@ -304,9 +327,8 @@ int assent_guard_redis_outcome(struct redisContext *redis, const struct assent_g
     int rc = row_make(&row, ttl_s, call, result);
     if (rc != ASSENT_OK)
         return rc;
-    const char *argv[] = {"EVAL", outcome_script, "2",     row.plain, row.scoped,
-                          "2",    row.token,      row.ttl, row.begun};
-    rc = eval(redis, (int)(sizeof argv / sizeof argv[0]), argv, word, result);
+    const char *args[ARGUMENTS_MAX] = {"2", row.plain, row.scoped, "2", row.token, row.ttl, row.begun};
+    rc = eval(redis, (const char *[]){outcome_script, "", ""}, args, word, result);
     if (rc == ASSENT_OK)
         result->outcome = strcmp(word, "COMMITTED") == 0 ? ASSENT_GUARD_COMMITTED : ASSENT_GUARD_ABORTED;
     return rc;

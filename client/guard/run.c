@@ -44,7 +44,7 @@ static int end_transaction(const struct run *run, int rc, struct assent_guard_re
 static int begin_call(struct run *run, struct assent_guard_result *result)
 {
     run->rows = (struct scope_rows){.store = run->rows.store, .db = run->rows.db, .call = run->rows.call};
-    int rc = run->execute(run->rows.db, "start transaction", result);
+    int rc = run->execute(run->rows.db, GUARD_SQL_BEGIN, result);
     if (rc != ASSENT_OK)
         return rc;
     rc = assent_guard_rows_enter(&run->rows, result);
@@ -53,18 +53,31 @@ static int begin_call(struct run *run, struct assent_guard_result *result)
     return rc == ASSENT_OK ? rc : end_transaction(run, rc, result);
 }
 
+/* A delayed copy of a refused call must not succeed.  Only a token tells a retry from such a copy. */
+static int record_refusal(const struct run *run, struct assent_guard_result *result)
+{
+    if (run->class != ASSENT_GUARD_CLASS_TRY) {
+        run->rows.store->rollback(run->rows.db);
+        return ASSENT_OK;
+    }
+    const int refused = run->rows.call->token != 0 ? ASSENT_GUARD_RETRIABLE : ASSENT_GUARD_TOMBSTONE;
+    return end_transaction(run, set_state(run, refused, result), result);
+}
+
 /* The transaction ended during the work, whose own result is `rc`.  If that was a commit, begin_call() finds
  * the unfinished row.  Work that failed or refused may have rolled back.  Work that went on after a rollback
- * ran in autocommit mode, so the row is marked now, or each retry would repeat those statements. */
+ * may have committed more, so the row is marked now, or each retry would repeat those statements. */
 static int handle_ended_transaction(struct run *run, bool went_on, int rc, struct assent_guard_result *result)
 {
     struct assent_guard_result again = {0};
     int again_rc = begin_call(run, &again);
-    if (again_rc == ASSENT_OK && !went_on) {
-        run->rows.store->rollback(run->rows.db);
-        return rc;
-    }
-    if (again_rc == ASSENT_OK && (again_rc = end_transaction(run, ASSENT_OK, &again)) == ASSENT_OK) {
+    if (again_rc == ASSENT_OK && !went_on && rc != ASSENT_OK)
+        return end_transaction(run, rc, result);
+    if (again_rc == ASSENT_OK && !went_on && again.verdict == ASSENT_GUARD_RUN)
+        return record_refusal(run, result);
+    /* If a copy of the call has overtaken a refusal, its verdict counts. */
+    if (again_rc == ASSENT_OK && (again_rc = end_transaction(run, ASSENT_OK, &again)) == ASSENT_OK &&
+        went_on) {
         again_rc = ASSENT_CORRUPT;
         snprintf(again.detail, sizeof again.detail,
                  "the local transaction was rolled back before the work of %s had finished; its later "
@@ -83,18 +96,15 @@ static int perform_work(struct run *run, assent_guard_work_cb work, void *data,
     if (rc != ASSENT_OK)
         return end_transaction(run, rc, result);
     rc = work(data, result);
-    const bool done = rc == ASSENT_OK && result->verdict != ASSENT_GUARD_REFUSED;
+    const bool done = rc == ASSENT_OK && result->verdict <= ASSENT_GUARD_EMPTY;
     if (done && (rc = run->execute(db, GUARD_SQL_SAVEPOINT_RELEASE, result)) == ASSENT_OK)
         return end_transaction(run, set_state(run, get_final_state(run), result), result);
 
     struct assent_guard_result ignored = {0};
-    const bool intact = run->execute(db, GUARD_SQL_SAVEPOINT_ROLLBACK, &ignored) == ASSENT_OK;
-    /* A delayed copy of a refused call must not succeed.  Only a token tells a retry from such a copy. */
-    const int refused = run->rows.call->token != 0 ? ASSENT_GUARD_RETRIABLE : ASSENT_GUARD_TOMBSTONE;
-    if (intact && rc == ASSENT_OK && run->class == ASSENT_GUARD_CLASS_TRY)
-        return end_transaction(run, set_state(run, refused, result), result);
+    if (run->execute(db, GUARD_SQL_SAVEPOINT_ROLLBACK, &ignored) == ASSENT_OK)
+        return rc == ASSENT_OK ? record_refusal(run, result) : end_transaction(run, rc, result);
     run->rows.store->rollback(db);
-    return intact ? rc : handle_ended_transaction(run, done, rc, result);
+    return handle_ended_transaction(run, done, rc, result);
 }
 
 int assent_guard_run(const struct assent_guard_store *store, assent_guard_execute_cb execute, void *db,

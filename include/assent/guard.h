@@ -24,14 +24,19 @@
  *     if (assent_guard_call_query(&call, query_string) != ASSENT_OK) ...400
  *     PQexec(conn, "BEGIN");
  *     int rc = assent_guard_pq_enter(conn, &call, &result);
- *     if (rc == ASSENT_OK && result.verdict == ASSENT_GUARD_RUN) ...the effect
- *     PQexec(conn, rc == ASSENT_OK ? "COMMIT" : "ROLLBACK");
+ *     if (rc == ASSENT_OK && result.verdict == ASSENT_GUARD_RUN)
+ *         rc = ...the effect, which stops at its first error, and may set ASSENT_GUARD_REFUSED
+ *     bool keeps = rc == ASSENT_OK && result.verdict != ASSENT_GUARD_REFUSED;
+ *     PGresult *end = PQexec(conn, keeps ? "COMMIT" : "ROLLBACK");
+ *     if (keeps && strcmp(PQresultStatus(end) == PGRES_COMMAND_OK ? PQcmdStatus(end) : "", "COMMIT") != 0)
+ *         rc = ASSENT_UNKNOWN_OUTCOME;
+ *     PQclear(end);
  *     ...answer assent_guard_http(rc, &result)
  *
- * The effect must use the same connection.  COMMIT whatever the verdict is, because the rows of
- * an empty cancel must stay.  ROLLBACK after any error: the guard then remembers nothing, and
- * the call runs when it is repeated.  A handler that begins again by itself after a rollback
- * fills its `call` anew, or sets `uses` to 0.
+ * The effect must use the same connection.  COMMIT whatever the guard's verdict is, because the
+ * rows of an empty cancel must stay.  ROLLBACK after any error, and when the effect refuses: the
+ * guard then remembers nothing, and the call runs when it is repeated.  A handler that begins
+ * again by itself after a rollback fills its `call` anew, or sets `uses` to 0.
  *
  * Errors (assent/error.h) are the same for every database.  `result` keeps the database's own
  * error number and SQLSTATE.
@@ -167,7 +172,8 @@ int assent_guard_http(int rc, const struct assent_guard_result *result);
 
 /* The business code of a call.  It uses the guard's connection, and must not commit or roll back.
  * It returns ASSENT_OK, or an error, which it may describe in `result`.  To refuse the call, it
- * sets `result->verdict` to ASSENT_GUARD_REFUSED and returns ASSENT_OK. */
+ * sets `result->verdict` to ASSENT_GUARD_REFUSED, or another verdict of status 409, and returns
+ * ASSENT_OK.  On MariaDB and MySQL it must check every statement, and must not turn autocommit on. */
 typedef int (*assent_guard_work_cb)(void *data, struct assent_guard_result *result);
 
 /* ---- PostgreSQL (assent-guard-pq) ---- */
@@ -241,9 +247,9 @@ int assent_guard_mariadb_error(struct st_mysql *conn, struct assent_guard_result
 int assent_guard_redis_adjust(struct redisContext *redis, struct assent_guard_call *call, const char *key,
                               int64_t amount, uint32_t ttl_s, struct assent_guard_result *result);
 /* Run any effect.  `lua` is the body of a function effect(key, arg), which runs if the verdict
- * is RUN.  It refuses by `return 'FAILURE'`, before its first write.  An error in it leaves the
- * guard as it was, but what it wrote before the error stays.  `lua` must be a text of your
- * program, never one that a caller sent. */
+ * is RUN.  It refuses by `return 'FAILURE'`, before its first write.  An error that it raises or
+ * returns leaves the guard as it was, but what it wrote before the error stays.  KEYS and ARGV are
+ * the guard's.  `lua` must be a text of your program, never one that a caller sent. */
 int assent_guard_redis_eval(struct redisContext *redis, struct assent_guard_call *call, const char *lua,
                             const char *key, const char *arg, uint32_t ttl_s,
                             struct assent_guard_result *result);

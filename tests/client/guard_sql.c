@@ -69,14 +69,17 @@ static enum assent_guard_outcome prepared(void *conn, const char *gid)
     return result.outcome;
 }
 
-/* Work as a script: + adds 1 to the balance, b begins, c commits, r rolls back, ! fails, ? refuses. */
+/* Work as a script: + adds 1 to the balance, b begins, c commits, r rolls back, ! fails, ? refuses,
+ * # refuses with another verdict, and o switches to another schema. */
 static int run_script(void *data, struct assent_guard_result *result)
 {
     for (const char *step = *(const char **)data; *step != '\0'; step++) {
         if (*step == '!')
             return ASSENT_BUSY;
-        if (*step == '?')
-            result->verdict = ASSENT_GUARD_REFUSED;
+        if (*step == '?' || *step == '#')
+            result->verdict = *step == '?' ? ASSENT_GUARD_REFUSED : ASSENT_GUARD_CONFLICT;
+        else if (*step == 'o')
+            sql->exec(a, sql->use_other);
         else
             sql->exec(a, *step == '+'   ? "update account set balance = balance + 1"
                          : *step == 'b' ? "begin"
@@ -103,14 +106,18 @@ static void work_that_ends_its_transaction_never_counts_as_done(void **state)
     static const struct {
         const char *op, *script;
         int first, repeated; /* HTTP statuses; the repetition has correct work */
-        long effect;
+        long effect, late;   /* the second part of the effect has followed the transaction's end */
     } rows[] = {
-        {"try", "+", 200, 200, 1},      {"try", "+!", 503, 200, 1},     {"try", "+?", 409, 409, 0},
-        {"try", "+r!", 503, 200, 1},    {"try", "+c+", 500, 500, 2},    {"try", "+cb+!", 500, 500, 1},
-        {"try", "+c?", 500, 500, 1},    {"try", "+cb+rb", 500, 500, 1}, {"try", "+r+", 500, 500, 1},
-        {"try", "+rb+", 500, 500, 0},   {"confirm", "+", 200, 200, 1},  {"confirm", "+c!", 500, 500, 1},
-        {"confirm", "+?", 409, 200, 1}, {"cancel", "+", 200, 200, 1},   {"cancel", "+c!", 500, 500, 1},
-        {"cancel", "+r", 500, 500, 0},
+        {"try", "+", 200, 200, 1, 0},       {"try", "+!", 503, 200, 1, 0},
+        {"try", "+?", 409, 409, 0, 0},      {"try", "+r!", 503, 200, 1, 0},
+        {"try", "+c+", 500, 500, 1, 1},     {"try", "+cb+!", 500, 500, 1, 0},
+        {"try", "+c?", 500, 500, 1, 0},     {"try", "+cb+rb", 500, 500, 1, 0},
+        {"try", "+r+", 500, 500, 0, 1},     {"try", "+rb+", 500, 500, 0, 0},
+        {"confirm", "+", 200, 200, 1, 0},   {"confirm", "+c!", 500, 500, 1, 0},
+        {"confirm", "+?", 409, 200, 1, 0},  {"cancel", "+", 200, 200, 1, 0},
+        {"cancel", "+c!", 500, 500, 1, 0},  {"cancel", "+r", 500, 500, 0, 0},
+        {"try", "+#", 409, 409, 0, 0},      {"try", "+r?", 409, 409, 0, 0},
+        {"confirm", "+r?", 409, 200, 1, 0},
     };
     /* The state is in the plain row without a scope, then shared with it, then in the scoped row. */
     static const char *const incarnations[] = {NULL, "09cmn1j3f5fjh500", "09cmn1j3f5fjh600"};
@@ -124,10 +131,37 @@ static void work_that_ends_its_transaction_never_counts_as_done(void **state)
         const int first = run_call(gid, incarnation, op, rows[i / 3].script);
         const int repeated = run_call(gid, incarnation, op, "+");
         const long effect = sql->number(b, "select balance from account") - before;
-        if (first != rows[i / 3].first || repeated != rows[i / 3].repeated || effect != rows[i / 3].effect)
+        if (first != rows[i / 3].first || repeated != rows[i / 3].repeated ||
+            effect != rows[i / 3].effect + (sql->holds_late_writes ? 0 : rows[i / 3].late))
             fail_msg("%s %s, layout %zu: %d, %d, effect %ld", op, rows[i / 3].script, i % 3, first, repeated,
                      effect);
     }
+}
+
+static void work_that_goes_on_after_a_rollback_and_fails_leaves_nothing(void **state)
+{
+    (void)state;
+    const long before = sql->number(b, "select balance from account");
+    assert_int_equal(run_call("went-on", NULL, "try", "+r+!"), 503);
+    assert_int_equal(run_call("went-on", NULL, "try", "+r+?"), 409);
+    assert_int_equal(sql->number(b, "select balance from account"), before);
+    sql->exec(a, "update account set balance = balance + 1"); /* autocommit is on again */
+    assert_int_equal(sql->number(b, "select balance from account"), before + 1);
+}
+
+static void work_that_switches_to_another_guard_table_is_rolled_back(void **state)
+{
+    (void)state;
+    const struct assent_guard_call call = call_of("switched", "try", 0);
+    struct assent_guard_result result;
+    const char *script = "+o";
+    const long before = sql->number(b, "select balance from account");
+    assert_int_equal(sql->create(a, NULL, "other.assent_branch", &result), ASSENT_OK);
+    assert_int_equal(sql->run(a, &call, run_script, (void *)&script, &result), ASSENT_CORRUPT);
+    assert_non_null(strstr(result.detail, "no longer in assent_branch"));
+    sql->exec(a, sql->use_own);
+    assert_int_equal(run_call("switched", NULL, "try", "+"), 200);
+    assert_int_equal(sql->number(b, "select balance from account"), before + 1);
 }
 
 static void a_refused_try_runs_again_only_with_a_larger_token(void **state)
@@ -567,6 +601,7 @@ int guard_sql_run(const struct guard_sql *s)
         CLAIM(a_message_whose_transaction_runs_is_undecided),
         CLAIM(the_guard_row_follows_try_confirm_cancel),
         CLAIM(work_that_ends_its_transaction_never_counts_as_done),
+        CLAIM(work_that_switches_to_another_guard_table_is_rolled_back),
         CLAIM(a_refused_try_runs_again_only_with_a_larger_token),
         CLAIM(an_unfinished_row_blocks_every_call_until_it_is_repaired),
         CLAIM(the_outcome_of_what_never_came_stays_aborted),
@@ -575,5 +610,7 @@ int guard_sql_run(const struct guard_sql *s)
         CLAIM(racing_tries_and_cancels_leave_no_reservation),
         CLAIM(a_confirm_by_two_connections_at_once_has_one_effect),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    const struct CMUnitTest held[] = {CLAIM(work_that_goes_on_after_a_rollback_and_fails_leaves_nothing)};
+    return cmocka_run_group_tests(tests, NULL, NULL) +
+           (sql->holds_late_writes ? cmocka_run_group_tests(held, NULL, NULL) : 0);
 }

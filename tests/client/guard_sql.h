@@ -26,6 +26,8 @@ struct guard_sql {
                     struct assent_guard_result *result);
     int (*run)(void *conn, const struct assent_guard_call *call, assent_guard_work_cb work, void *data,
                struct assent_guard_result *result);
+    bool holds_late_writes; /* those of work that has ended its transaction do not commit by themselves */
+    const char *use_other, *use_own;                             /* the schema `other` and the first one */
     const char *xa_begin, *xa_prepare, *xa_commit, *xa_rollback; /* whole texts, several statements by ';' */
 };
 

@@ -128,6 +128,62 @@ static void a_copy_without_its_key_is_refused(void **state)
     mysql_close(conn);
 }
 
+static void a_table_without_transactions_is_refused(void **state)
+{
+    (void)state;
+    struct assent_guard_call call;
+    struct assent_guard_result result;
+    MYSQL *conn = connect_mariadb();
+    exec_mariadb(conn,
+                 "create table myisam_branch (xid varchar(64), branch varchar(64), state int, token bigint, "
+                 "calls int default 1, primary key (xid, branch)) engine = MyISAM");
+    assert_int_equal(assent_guard_call_init(&call, "tcc", "myisam", "01", "try"), ASSENT_OK);
+    for (int has_schema = 0; has_schema <= 1; has_schema++) {
+        call.table = has_schema ? "guard.myisam_branch" : "myisam_branch";
+        exec_mariadb(conn, "begin");
+        assert_int_equal(assent_guard_mariadb_branch(conn, &call, &result), ASSENT_CORRUPT);
+        assert_non_null(strstr(result.detail, "an engine without transactions"));
+    }
+    assert_int_equal(number_mariadb(conn, "select count(*) from myisam_branch"), 0);
+    mysql_close(conn);
+}
+
+/* It leaves the results of a query unread. */
+static int run_statement(void *data, struct assent_guard_result *result)
+{
+    (void)result;
+    return mysql_query(data, "call settle()") == 0 ? ASSENT_OK : ASSENT_IO;
+}
+
+static void the_status_of_the_transaction_comes_from_the_server(void **state)
+{
+    (void)state;
+    struct assent_guard_call call;
+    struct assent_guard_result result;
+    MYSQL *conn = connect_mariadb();
+    /* It ends the transaction and fails, as a deadlock does. */
+    exec_mariadb(conn, "create procedure give_up() begin rollback; signal sqlstate '40001'; end");
+    exec_mariadb(
+        conn,
+        "create procedure settle() begin select 1; if @fails then signal sqlstate '45000'; end if; end");
+    assert_int_equal(assent_guard_call_init(&call, "tcc", "status", "01", "try"), ASSENT_OK);
+    exec_mariadb(conn, "begin");
+    assert_int_not_equal(mysql_query(conn, "call give_up()"), 0);
+    assert_int_equal(assent_guard_mariadb_branch(conn, &call, &result), ASSENT_INVALID);
+    assert_int_equal(assent_guard_mariadb_run(conn, &call, run_statement, conn, &result), ASSENT_OK);
+    assert_int_equal(result.verdict, ASSENT_GUARD_RUN);
+    exec_mariadb(conn, "set @fails = true");
+    assert_int_equal(assent_guard_call_init(&call, "tcc", "status", "02", "try"), ASSENT_OK);
+    assert_int_not_equal(assent_guard_mariadb_run(conn, &call, run_statement, conn, &result), ASSENT_OK);
+    assert_int_equal(result.native, 1644); /* that of SIGNAL */
+    exec_mariadb(conn, "set completion_type = 'CHAIN'");
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(assent_guard_mariadb_outcome(conn, &call, 1000, &result), ASSENT_OK);
+        assert_int_equal(result.outcome, ASSENT_GUARD_ABORTED);
+    }
+    mysql_close(conn);
+}
+
 static void the_answer_is_right_within_an_old_snapshot(void **state)
 {
     (void)state;
@@ -210,6 +266,9 @@ int main(int argc, char **argv)
         .run = run_mariadb,
         .outcome = outcome_mariadb,
         .prepared = prepared_mariadb,
+        .holds_late_writes = true,
+        .use_other = "use other",
+        .use_own = "use guard",
         .xa_begin = "xa start 'guard'",
         .xa_prepare = "xa end 'guard';xa prepare 'guard'",
         .xa_commit = "xa commit 'guard'",
@@ -218,6 +277,8 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_killed_session_is_unreachable),
                                        cmocka_unit_test(a_session_made_anew_is_not_trusted),
                                        cmocka_unit_test(a_copy_without_its_key_is_refused),
+                                       cmocka_unit_test(a_table_without_transactions_is_refused),
+                                       cmocka_unit_test(the_status_of_the_transaction_comes_from_the_server),
                                        cmocka_unit_test(a_table_rebuilt_meanwhile_is_busy),
                                        cmocka_unit_test(the_session_keeps_its_lock_wait_timeout),
                                        cmocka_unit_test(the_answer_is_right_within_an_old_snapshot)};

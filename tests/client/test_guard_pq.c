@@ -139,6 +139,21 @@ static void a_table_that_diverts_its_rows_is_refused(void **state)
     PQfinish(conn);
 }
 
+static void an_unread_result_does_not_hide_the_transaction(void **state)
+{
+    (void)state;
+    struct assent_guard_call call;
+    struct assent_guard_result result;
+    PGconn *conn = connect_pq();
+    assert_int_equal(assent_guard_call_init(&call, "tcc", "unread", "01", "try"), ASSENT_OK);
+    assert_int_equal(PQsendQuery(conn, "begin"), 1);
+    assert_int_equal(assent_guard_pq_outcome(conn, &call, 1000, &result), ASSENT_INVALID);
+    assert_int_equal(PQsendQuery(conn, "select 1"), 1);
+    assert_int_equal(assent_guard_pq_branch(conn, &call, &result), ASSENT_OK);
+    assert_int_equal(result.verdict, ASSENT_GUARD_RUN);
+    PQfinish(conn);
+}
+
 int main(void)
 {
     const struct guard_sql pq = {
@@ -152,6 +167,8 @@ int main(void)
         .run = run_pq,
         .outcome = outcome_pq,
         .prepared = prepared_pq,
+        .use_other = "set local search_path = other, public",
+        .use_own = "reset search_path",
         .xa_begin = "begin",
         .xa_prepare = "prepare transaction 'guard'",
         .xa_commit = "commit prepared 'guard'",
@@ -159,6 +176,7 @@ int main(void)
     };
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_killed_session_is_unreachable),
                                        cmocka_unit_test(a_failed_transaction_is_not_entered),
+                                       cmocka_unit_test(an_unread_result_does_not_hide_the_transaction),
                                        cmocka_unit_test(a_table_that_diverts_its_rows_is_refused),
                                        cmocka_unit_test(the_commit_is_not_asynchronous)};
     guard_server_start(&server, GUARD_SERVER_POSTGRESQL);

@@ -310,6 +310,41 @@ static void transactions_with_the_same_xid_stay_apart(void **state)
     guard_vectors_replay(&(struct guard_vectors){vector_branch, vector_outcome, vector_read});
 }
 
+static void an_effect_that_returns_an_error_is_not_done(void **state)
+{
+    (void)state;
+    static const char *const effects[] = {"return redis.error_reply('ERR too low')",
+                                          "return redis.pcall('INCRBY', key, 'x')"};
+    struct assent_guard_call call;
+    struct assent_guard_result result;
+    assert_int_equal(assent_guard_call_init(&call, "saga", "g", "01", "action"), ASSENT_OK);
+    for (size_t i = 0; i < 2; i++) {
+        assert_int_equal(assent_guard_redis_eval(a, &call, effects[i], "balance", "", 60, &result),
+                         ASSENT_INVALID);
+        assert_int_equal(assent_guard_redis_branch(a, &call, effects[i], "balance", "", 60, &result),
+                         ASSENT_INVALID);
+    }
+    assert_int_equal(number(a, "DBSIZE"), 1);
+}
+
+static void only_the_own_reply_and_a_known_state_give_an_outcome(void **state)
+{
+    (void)state;
+    struct assent_guard_call call;
+    struct assent_guard_result result;
+    assert_int_equal(assent_guard_call_init(&call, "saga", "g", "01", "action"), ASSENT_OK);
+    number(a, "HSET assent_branch:g:01 state 9");
+    assert_int_equal(assent_guard_redis_outcome(a, &call, 60, &result), ASSENT_CORRUPT);
+    number(a, "HSET assent_branch:g:01 state 1");
+    assert_int_equal(redisAppendCommand(a, "SET cached 1"), REDIS_OK);
+    number(b, "MULTI");
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(assent_guard_redis_outcome(i ? a : b, &call, 60, &result), ASSENT_UNKNOWN_OUTCOME);
+        assert_non_null(strstr(result.detail, "an unread reply or an open MULTI"));
+        assert_int_equal(assent_guard_redis_outcome(i ? a : b, &call, 60, &result), ASSENT_UNREACHABLE);
+    }
+}
+
 static void errors_are_told_apart(void **state)
 {
     (void)state;
@@ -371,6 +406,8 @@ int main(void)
         CLAIM(an_older_cluster_retries_a_refusal_with_the_same_token),
         CLAIM(asking_for_an_outcome_bars_a_late_try),
         CLAIM(transactions_with_the_same_xid_stay_apart),
+        CLAIM(an_effect_that_returns_an_error_is_not_done),
+        CLAIM(only_the_own_reply_and_a_known_state_give_an_outcome),
         CLAIM(errors_are_told_apart),
         CLAIM(a_confirm_by_two_connections_at_once_has_one_effect),
     };
