@@ -285,6 +285,15 @@ def test_a_transaction_that_the_driver_has_not_noticed_is_refused(server, connec
 
 
 @pytest.mark.parametrize("server", ["mariadb", "mysql"], indirect=True)
+def test_a_table_without_transactions_is_refused(server, connection):
+    server.run(f"create table myisam_{server.account} (xid char(9) primary key) engine = MyISAM")
+    guard = assent.Guard(key=None, table=f"myisam_{server.account}")
+    with pytest.raises(assent.Error, match="an engine without transactions"), guard.enter(connection, make_request("try", "x")):
+        pass
+    server.run(f"drop table myisam_{server.account}")
+
+
+@pytest.mark.parametrize("server", ["mariadb", "mysql"], indirect=True)
 def test_a_copy_of_the_table_without_its_key_is_refused(server, connection):
     server.run(f"create table copy_{server.account} as select * from assent_branch where false")
     guard = assent.Guard(key=None, table=f"copy_{server.account}")

@@ -21,7 +21,7 @@ from sqlalchemy.ext.asyncio import create_async_engine
 
 import assent
 import assent.sqlalchemy
-from assent import _transaction
+from assent import _resource, _transaction
 
 MODES = pytest.mark.parametrize("mode", ["XA", "AT"])
 COMMIT = "transaction/commit"
@@ -635,3 +635,17 @@ def test_a_connection_to_another_server_than_the_registered_one(client, resource
                 tx.join(name, bank.connections[0])
                 execute(bank.connections[0], bank.sql(-25))
         bank.check(50)
+        # An account that can read neither the database's location nor its identity.
+        if kind is servers.MySql:
+            for sql in "create user", "grant all on account to", "grant all on assent_branch to":
+                other.run(f"{sql} clerk@'127.0.0.1'")
+            connection = pymysql.connect(host="127.0.0.1", port=other.port, user="clerk", database=other.resource["database"])
+        else:
+            other.run("create role clerk login; grant all on account, assent_branch to clerk; "
+                      "revoke all on function pg_control_system() from public; revoke all on assent_database from public")
+            connection = psycopg.connect(f"{other.dsn} user=clerk")
+        _resource.verified.clear()
+        with connection, stacks.expect_report("logged", "cannot verify that", caplog), client.transaction(wait=90) as tx:
+            tx.join(f"other-{other.name}", connection)
+            execute(connection, bank.sql(-25))
+        bank.check(25)

@@ -11,24 +11,25 @@ import sys
 from typing import Any
 
 from sqlalchemy import Connection, Engine
-from sqlalchemy.orm import Session
 
 from ._joined_sessions import RESUMES, Binding, find_binding
-from ._scope import REMEDY, current, warn_or_refuse
+from ._scope import REMEDY, current, warn_once, warn_or_refuse
 from ._sqlalchemy import sessions
 from ._sqlalchemy_hooks import watch_raw_connection
-from ._sqlalchemy_internals import LazyConnection
+from ._sqlalchemy_internals import CoreSession, LazyConnection, has_own_listeners
 
 SEPARATE = (
     "a joined request takes the driver's connection of a Connection that has no transaction in the request, so its "
     f"work does not share the outcome: take it within engine.begin() or a session, {REMEDY}"
 )
+LISTENERS = "the statements of a joined request skip the listeners of a single Connection: listen to its engine"
 
 
 class JoinedConnection(LazyConnection):
     def __init__(self, engine: Engine, binding: Binding) -> None:
         self._binding, self._shared = binding, binding.connections[engine]
-        self._session = Session(engine)
+        self._session = CoreSession(engine)
+        self._savepoints: list[Any] = []
         super().__init__(engine)
 
     def _can_join(self) -> bool:
@@ -45,12 +46,14 @@ class JoinedConnection(LazyConnection):
         return super().begin()
 
     def _run(self, name: str, /, *args: Any, **options: Any) -> Any:
-        if self._session.in_transaction():
-            return getattr(self._session.connection(), name)(*args, **options)
-        if not self._can_join():
+        if not self._session.in_transaction() and not self._can_join():
             if not super().in_transaction():
                 self._begin_separately()
             return getattr(super(), name)(*args, **options)
+        if has_own_listeners(self):
+            warn_once(LISTENERS)
+        if self._session.in_transaction():
+            return getattr(self._session.connection(), name)(*args, **options)
         # After a query it gives the branch back, because the application may keep it open beside other sessions.
         with self._binding.reserve(self._shared, self._session):
             result = getattr(self._session.connection(), name)(*args, **options)
@@ -85,7 +88,17 @@ class JoinedConnection(LazyConnection):
 
     def begin_nested(self) -> Any:
         is_joined = self._session.in_transaction() or self._can_join()
-        return self._session.connection().begin_nested() if is_joined else super().begin_nested()
+        if not is_joined:
+            return super().begin_nested()
+        nested = self._session.connection().begin_nested()
+        self._savepoints = [*(one for one in self._savepoints if one.is_active), nested]
+        return nested
+
+    def _release_savepoints(self) -> None:
+        """The end of the transaction around them decides."""
+        while self._savepoints:
+            if (nested := self._savepoints.pop()).is_active:
+                nested.commit()
 
     @property
     def connection(self) -> Any:
@@ -99,20 +112,34 @@ class JoinedConnection(LazyConnection):
         return pooled
 
     def in_transaction(self) -> bool:
-        return self._session.in_transaction() or super().in_transaction()
+        return self._session.in_transaction() or RESUMES in self._session.info or super().in_transaction()
+
+    def in_nested_transaction(self) -> bool:
+        return self.get_nested_transaction() is not None
+
+    def get_nested_transaction(self) -> Any:
+        if not self._session.in_transaction():
+            return super().get_nested_transaction()
+        return next((one for one in reversed(self._savepoints) if one.is_active), None)
 
     def get_transaction(self) -> Any:
+        if RESUMES in self._session.info and not self._session.in_transaction() and not super().in_transaction():
+            self.begin()
         return self._session.get_transaction() or super().get_transaction()
 
     def commit(self) -> None:
+        self._release_savepoints()
         self._session.info.clear()
         self._session.commit() if self._session.in_transaction() else super().commit()
 
     def rollback(self) -> None:
+        while self._savepoints:
+            self._savepoints.pop().close()
         self._session.info.clear()
         self._session.rollback() if self._session.in_transaction() else super().rollback()
 
     def close(self) -> None:
+        self._session.info.clear()
         try:
             self._session.close()
         finally:

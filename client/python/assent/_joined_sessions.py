@@ -26,7 +26,7 @@ from ._lock_waits import statement_scopes
 from ._scope import background, current, warn_once
 from ._sqlalchemy import call, sessions
 from ._sqlalchemy_hooks import is_autocommit
-from ._sqlalchemy_internals import Connect, has_after_commit, intercept_connect, replace_options
+from ._sqlalchemy_internals import Connect, CoreSession, has_after_commit, intercept_connect, replace_options
 from ._sqlalchemy_rollbacks import find_watch, has_pending_changes
 from ._transaction import BaseTransaction
 
@@ -76,6 +76,9 @@ class Binding:
     def _can_wait(self, connection: Connection) -> bool:
         """Whether the session that has the connection can let another one run first."""
         if connection in busy or not (turns := self._turns.get(connection)):
+            return False
+        result = None if connection.invalidated else getattr(connection.connection.driver_connection, "_result", None)
+        if getattr(result, "unbuffered_active", False):  # any statement would discard the rest of MySQL's stream
             return False
         session, savepoint, caller, *_ = turns[-1]
         if connection.get_nested_transaction() is not savepoint or (
@@ -250,7 +253,7 @@ def end_turns(session: Session, transaction: SessionTransaction) -> None:
 
 @event.listens_for(Session, "before_commit")
 def refuse_hooks(session: Session) -> None:
-    if (binding := find_binding()) and has_after_commit(session):
+    if (binding := find_binding()) and not isinstance(session, CoreSession) and has_after_commit(session):
         raise binding.tx._fail(HOOKS)
 
 

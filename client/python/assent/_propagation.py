@@ -4,10 +4,9 @@ import hashlib
 import hmac
 import os
 import re
-import urllib.parse
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
-from urllib.parse import parse_qsl, unquote, urlsplit
+from urllib.parse import parse_qsl, quote, unquote, unquote_to_bytes, urlsplit
 
 from ._call import Request, list_targets
 from ._errors import Refused
@@ -106,13 +105,13 @@ class RequiredPaths:
 
 def sign(key: bytes, fields: str, method: str, target: str) -> str:
     """The target is decoded, because clients, proxies and servers encode it differently."""
-    text = f"assent-join\n{fields}\n{method}\n".encode() + urllib.parse.unquote_to_bytes(target.removesuffix("?"))
+    text = f"assent-join\n{fields}\n{method}\n".encode() + unquote_to_bytes(target.removesuffix("?"))
     return hmac.new(key, text, hashlib.sha256).hexdigest()
 
 
 def format_invitation(invitation: Invitation, key: bytes, method: str, target: str) -> str:
     xid, parent, incarnation, timeout_ms = invitation
-    parent, timeout_ms = urllib.parse.quote(parent, safe=""), max(1, min(timeout_ms, TIMEOUT_MS_MAX))
+    parent, timeout_ms = quote(parent, safe=""), max(1, min(timeout_ms, TIMEOUT_MS_MAX))
     fields = f"xid={xid},parent={parent},incarnation={incarnation},timeoutMs={timeout_ms}"
     return f"{fields},v1={sign(key, fields, method, target)}"
 
@@ -128,7 +127,7 @@ def verify_invitation(request: Request, keys: Sequence[bytes]) -> Invitation:
             f"the signature of {TRANSACTION_HEADER} does not match: check the key, and that no proxy rewrites the path",
             403,
         )
-    return Invitation(xid, urllib.parse.unquote(parent), incarnation, int(timeout_ms))
+    return Invitation(xid, unquote(parent), incarnation, int(timeout_ms))
 
 
 def names_path(location: str, paths: Collection[str], query: str = "") -> bool:

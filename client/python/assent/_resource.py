@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Literal
 
 from ._database import MISSING_TABLE, Database
 from ._errors import Error
@@ -36,7 +36,15 @@ OTHER_DATABASE = (
     "this connection leads to another server or database than the one that is registered as {}, so the cluster could "
     "neither finish nor undo its branch: correct the address or the registration"
 )
+UNKNOWN_DATABASE = (
+    "cannot verify that this connection leads to the database that is registered as {}: grant its account SELECT on "
+    + IDENTITY_TABLE
+)
 VERIFIED_MAX = 1000
+
+# "moved": only the location is known to differ, as after a restore.  "unknown": a privilege is missing.
+# "later": the table is newer than the transaction's snapshot.
+Finding = Literal["same", "other", "moved", "unknown", "later"]
 
 # The servers at which a connection has found a registration's identity or location.
 verified: set[tuple[object, ...]] = set()
@@ -61,47 +69,55 @@ async def check_kind(transport: Transport, name: str, database: Database) -> Non
         raise Error("INVALID", f"{name} is registered as {kind}, but the connection is to another kind of database")
 
 
-async def has_identity(database: Database, table: str, identity: str) -> bool:
-    """On MariaDB and MySQL also true if the account may not read the table."""
+async def compare_identity(database: Database, table: str, identity: str) -> Finding:
     try:
-        return bool(await database.execute(f"select 1 from {table} where id = 1 and identity = ?", identity))
+        is_same = await database.execute(f"select 1 from {table} where id = 1 and identity = ?", identity)
     except Exception as error:
         if database.HAS_SETTINGS or read_error_code(error) not in (*ER_DENIED, *ER_UNUSABLE, ER_NO_DB_ERROR):
             raise
-        return read_error_code(error) not in (*MISSING_TABLE, ER_NO_DB_ERROR)
+        if read_error_code(error) in ER_DENIED:
+            return "unknown"
+        return "other" if read_error_code(error) in (*MISSING_TABLE, ER_NO_DB_ERROR) else "later"
+    return "same" if is_same else "other"
 
 
-async def is_registered_database(database: Database, resource: Mapping[str, Any]) -> bool | None:
-    """None if only its location differs, as after a restore."""
+async def compare_database(database: Database, resource: Mapping[str, Any]) -> Finding:
     if not (identity := resource.get("identity")):
-        return True
+        return "same"
     if database.HAS_SETTINGS:
         may_locate, may_identify = await database.execute(PRIVILEGES, IDENTITY_TABLE) or (False, False)
         sql, location = f"select 1 where {POSTGRESQL_LOCATION} = cast(? as text)", resource.get("location")
-        if not may_locate or not location or await database.execute(sql, location):
-            return True
-        return await has_identity(database, IDENTITY_TABLE, identity) if may_identify else None
-    if await has_identity(database, IDENTITY_TABLE, identity):
-        return True
-    sql = "select table_schema from information_schema.tables where table_name = ?"
-    for (schema,) in await database.fetch(sql, IDENTITY_TABLE) if database.prepared_id else ():  # XA is server-wide
-        if await has_identity(database, f"`{schema.replace('`', '``')}`.{IDENTITY_TABLE}", identity):
-            return True
-    return False
+        if not location or (may_locate and await database.execute(sql, location)):
+            return "same"
+        if may_identify:
+            return await compare_identity(database, IDENTITY_TABLE, identity)
+        return "moved" if may_locate else "unknown"
+    finding = await compare_identity(database, IDENTITY_TABLE, identity)
+    if finding in ("other", "unknown") and database.prepared_id:  # XA is server-wide
+        sql = "select table_schema from information_schema.tables where table_name = ?"
+        for (schema,) in await database.fetch(sql, IDENTITY_TABLE):
+            table = f"`{schema.replace('`', '``')}`.{IDENTITY_TABLE}"
+            if (found := await compare_identity(database, table, identity)) in ("same", "later"):
+                return found
+    return finding
 
 
-async def check_database(transport: Transport, name: str, database: Database, server: object) -> None:
+async def check_database(
+    transport: Transport, name: str, resource: Mapping[str, Any], database: Database, server: object
+) -> None:
     """`server` stands for the connection's database.  An XA branch needs the cluster only after a failure."""
-    resource = await fetch_resource(transport, name)
     known = server, name, resource.get("identity"), resource.get("location"), bool(database.prepared_id)
     if known in verified:
         return
-    if not await is_registered_database(database, resource):
-        transport.resources.pop(name, None)  # it may have moved
-        if not (finding := await is_registered_database(database, await fetch_resource(transport, name))):
-            if finding is False and not database.prepared_id:
-                raise Error("INVALID", OTHER_DATABASE.format(name))
-            warn_once(OTHER_DATABASE.format(name))
+    if (finding := await compare_database(database, resource)) in ("other", "moved"):
+        transport.resources.pop(name, None)  # the registration may have changed
+        finding = await compare_database(database, await fetch_resource(transport, name))
+    if finding == "later":
+        return
+    if finding == "other" and not database.prepared_id:
+        raise Error("INVALID", OTHER_DATABASE.format(name))
+    if finding != "same":
+        warn_once((UNKNOWN_DATABASE if finding == "unknown" else OTHER_DATABASE).format(name))
     if len(verified) >= VERIFIED_MAX:
         verified.clear()
     verified.add(known)
@@ -112,14 +128,14 @@ async def check_access(transport: Transport, name: str, database: Database) -> N
     resource = await fetch_resource(transport, name)
     if resource["kind"] in MySql.KINDS:
         server = database.connection.get_host_info(), database.connection.port, database.get_name()
-        await check_database(transport, name, database, server)
+        await check_database(transport, name, resource, database, server)
     if resource["kind"] != "postgresql" or "user" not in resource:  # nodes before 0.3.0 do not report it
         return
     row = await database.execute(ACCESS, resource["user"], resource["database"])
     assert row is not None
     role, current, may_finish, is_registered, started = row
     if is_registered and (may_finish or not database.prepared_id):
-        await check_database(transport, name, database, started)
+        await check_database(transport, name, resource, database, started)
         return
     transport.resources.pop(name, None)  # the remedy may be a new registration
     if not is_registered:

@@ -47,6 +47,10 @@ DIVERTED = (
     "a trigger or rule on {} diverts its rows, which hides repetitions: remove it, and use declarative partitions"
 )
 UNLOGGED = "the table {} is unlogged, so a repetition after a crash of PostgreSQL runs again: make it logged"
+LACKS_TRANSACTIONS = (
+    "select 1 from information_schema.tables join information_schema.engines using (engine) "
+    "where table_schema = coalesce(nullif(?, ''), database()) and table_name = ? and transactions = 'NO'"
+)
 
 checked_tables: set[tuple[object, object, str]] = set()  # with their databases
 
@@ -63,6 +67,8 @@ async def check_table(database: Database, table: str) -> None:
         views = "select 1 from information_schema.views where table_name = ?"  # which show no index
         if not has_key and not await database.execute(views, table.rpartition(".")[2]):
             raise Error("CORRUPT", f"the table {table} lacks its primary key (xid, branch), as after a copy: add it")
+        if await database.execute(LACKS_TRANSACTIONS, *table.rpartition(".")[::2]):  # a failed call would keep its row
+            raise Error("CORRUPT", f"the table {table} has an engine without transactions: convert it to InnoDB")
     checked_tables.add(known)
 
 

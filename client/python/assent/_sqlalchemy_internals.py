@@ -130,6 +130,22 @@ class MutedListeners:
         return getattr(self._listeners, name)
 
 
+class CoreSession(Session):
+    """Stands for the transaction of a Connection, whose commit the listeners of all sessions do not expect."""
+
+    def __init__(self, engine: Engine) -> None:
+        super().__init__(engine)
+        dispatch: Any = self.dispatch
+        dispatch.after_commit = MutedListeners(get_after_commit(self))
+
+
+def has_own_listeners(connection: Connection) -> bool:
+    """Whether it has listeners of statements beyond those of its engine."""
+    dispatch: Any = connection.dispatch
+    names = "before_execute", "after_execute", "before_cursor_execute", "after_cursor_execute"
+    return any(getattr(dispatch, name).local.listeners for name in names)
+
+
 def get_after_commit(session: Session) -> Any:
     listeners: Any = session.dispatch.after_commit
     return listeners.for_modify(session.dispatch)

@@ -151,6 +151,7 @@ class SessionWatch:
         renew_savepoint(connection)
         self.earlier_writes[connection] = count_writes(connection)
         self.span.restart(connection)
+        rollback_hooks[connection.get_nested_transaction()] = [self.note_connection_rollback]
 
     def note_connection_rollback(self, connection: Connection) -> None:
         if not self.is_open or connection.invalidated:

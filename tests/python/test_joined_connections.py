@@ -1,0 +1,104 @@
+"""Programs with SQLAlchemy's connections leave the same rows in a joined request as in an ordinary one."""
+import contextlib
+import secrets
+
+import pytest
+import sqlalchemy as sa
+import stacks
+import test_propagation
+from sqlalchemy import orm
+from stacks import Account
+from test_propagation import for_services
+
+caller, client, service = test_propagation.caller, test_propagation.client, test_propagation.service
+ROWS = 6
+
+
+def credit(name):
+    return sa.update(Account).where(Account.id == name).values(balance=Account.balance + 1)
+
+
+def select_ids(prefix):
+    return sa.select(Account.id).where(Account.id.like(prefix + "%"))
+
+
+def run_request(caller, service, program, is_joined=True):
+    """Return the balances of the accounts that the program has got."""
+    prefix = secrets.token_hex(6)
+    for i in range(ROWS):
+        service.server.run("insert into account values (%s, 100)", [f"{prefix}{i}"])
+    service.then = lambda _: program(service.engine, prefix)
+    with caller.debit() if is_joined else contextlib.nullcontext():
+        assert caller.http.post("/hook").status_code == 200
+    return [service.server.balance(f"{prefix}{i}") for i in range(ROWS)]
+
+
+def fail_a_session_in_a_savepoint(engine, prefix):
+    with engine.begin() as connection:
+        connection.execute(credit(prefix + "0"))
+        with connection.begin_nested(), contextlib.suppress(KeyError), orm.Session(connection) as session:
+            session.execute(credit(prefix + "1"))
+            raise KeyError
+
+
+def roll_back_a_session_after_a_read(engine, prefix):
+    with engine.connect() as connection:
+        connection.execute(select_ids(prefix)).all()
+        with orm.Session(connection) as session:
+            session.execute(credit(prefix + "1"))
+            session.commit()
+        connection.rollback()
+        connection.execute(credit(prefix + "0"))
+        connection.commit()
+
+
+def end_with_open_savepoints(engine, prefix):
+    with engine.connect() as connection:
+        for name, end in ("1", connection.rollback), ("0", connection.commit), ("2", connection.commit):
+            connection.begin_nested()
+            connection.execute(credit(prefix + name))
+            end()
+
+
+def read_beside_a_stream(engine, prefix):
+    with orm.Session(engine) as session:
+        for name in session.scalars(select_ids(prefix).order_by(Account.id).execution_options(yield_per=2)):
+            with engine.connect() as connection:
+                last = connection.scalar(sa.select(sa.literal(name)))
+    with engine.begin() as connection:
+        connection.execute(credit(last))
+
+
+def write_beside_a_reader(engine, prefix):
+    with orm.Session(engine) as reader:
+        reader.scalar(select_ids(prefix))
+        with orm.Session(engine) as writer, writer.begin():
+            writer.execute(credit(prefix + "0"))
+
+
+@for_services("fastapi-psycopg", "fastapi-pymysql")
+@pytest.mark.parametrize("program", [fail_a_session_in_a_savepoint, roll_back_a_session_after_a_read, end_with_open_savepoints,
+                                     read_beside_a_stream, write_beside_a_reader])
+def test_the_rows_are_those_of_an_ordinary_request(caller, service, caplog, program):
+    ordinary = run_request(caller, service, program, is_joined=False)
+    with stacks.expect_report("", "left no write", caplog):
+        assert run_request(caller, service, program) == ordinary != [100] * ROWS
+
+
+@for_services("fastapi-psycopg")
+@pytest.mark.parametrize("is_own", [False, True])
+def test_listeners_of_sessions_and_of_one_connection(caller, service, caplog, is_own):
+    def program(engine, prefix):
+        with engine.begin() as connection:
+            if is_own:
+                sa.event.listen(connection, "after_cursor_execute", lambda *_: None)
+            connection.execute(credit(prefix + "0"))
+
+    commits = []
+    sa.event.listen(orm.Session, "after_commit", listener := lambda session: commits.append(session))
+    try:
+        with stacks.expect_report("logged" if is_own else "", "listeners of a single Connection", caplog):
+            assert run_request(caller, service, program)[0] == 101
+    finally:
+        sa.event.remove(orm.Session, "after_commit", listener)
+    assert not commits
