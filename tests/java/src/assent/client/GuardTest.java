@@ -10,6 +10,7 @@ import assent.test.Vectors;
 import assent.test.World;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
+import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.ArrayList;
@@ -204,6 +205,20 @@ class GuardTest {
                 assertTrue(assertThrows(SQLException.class, () -> handle(url, xid, next, NOTHING)).getMessage()
                         .contains("was committed before its work had finished"));
             }
+        }
+    }
+
+    @Test
+    void aTableWithoutTransactionsIsRefused() throws Exception {
+        try (Connection connection = DriverManager.getConnection(World.MARIADB + "?connectTimeout=90001", "root", "");
+                Statement statement = connection.createStatement()) { // each URL is checked once
+            statement.execute("create or replace database myisam");
+            connection.setCatalog("myisam");
+            statement.execute("create table assent_branch (xid char(9) primary key) engine = Aria");
+            Guard guard = Guard.unsigned(new SingleConnectionDataSource(connection, true));
+            assertTrue(assertThrows(SQLException.class, () -> guard.consumeMessage("credits", name -> "aria", NOTHING))
+                    .getMessage().contains("an engine without transactions"));
+            statement.execute("drop database myisam");
         }
     }
 

@@ -99,6 +99,16 @@ class OutboxTest {
         }
     }
 
+    static class ManagedPool extends OwnPool {
+        static PlatformTransactionManager manager;
+
+        @Bean
+        PlatformTransactionManager transactionManager(DataSource pool) {
+            manager = new JdbcTransactionManager(pool);
+            return manager;
+        }
+    }
+
     static class OwnMariadbPool extends OwnPool {
         @Bean
         @Override
@@ -626,6 +636,48 @@ class OutboxTest {
         } else {
             assertThrows(IllegalTransactionStateException.class, late::run);
         }
+    }
+
+    /** As a {@code @Transactional} method does that a transactional event listener calls. Spring 6.0 has no hook for it. */
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aMethodThatJoinsAnEndedTransactionCommitsItsMessage(boolean rollsBack) throws Exception {
+        try (HikariDataSource pool = new OwnPool().dataSource();
+                GenericApplicationContext context = new GenericApplicationContext()) {
+            pool.setAutoCommit(SpringVersion.getVersion().startsWith("6.0."));
+            PlatformTransactionManager manager = new JdbcTransactionManager(pool);
+            Outbox outbox = new Outbox(CLIENT, "bank-a", pool);
+            context.registerBean(Outbox.class, () -> outbox);
+            context.registerBean(PlatformTransactionManager.class, () -> manager);
+            context.refresh();
+            new TransactionTemplate(manager).executeWithoutResult(status -> {
+                TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                    @Override
+                    public void afterCompletion(int outcome) {
+                        commit(manager, () -> outbox.send(url, key, 1));
+                    }
+                });
+                if (rollsBack) {
+                    outbox.send(url, key, -1);
+                    status.setRollbackOnly();
+                }
+            });
+            assertDelivered(1);
+        }
+    }
+
+    @Test
+    void aMethodThatFailsInAnEndedTransactionIsReported() {
+        String warnings = collectWarnings(ManagedPool.class, "bank-a", (pool, outbox) -> {
+            PlatformTransactionManager manager = ManagedPool.manager;
+            commit(manager, () -> TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void afterCompletion(int outcome) {
+                    run(manager, TransactionDefinition.PROPAGATION_REQUIRED, false, () -> outbox.send(url, key, 1));
+                }
+            }));
+        }).toString();
+        assertEquals(!SpringVersion.getVersion().startsWith("6.0."), warnings.contains("that had ended"), warnings);
     }
 
     @Test

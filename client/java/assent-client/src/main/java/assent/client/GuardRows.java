@@ -306,6 +306,10 @@ final class GuardRows {
         } else if (!hasRow("show index from assent_branch where Non_unique = 0 and Column_name = 'xid'") // a view has none
                 && !hasRow("select 1 from information_schema.views where table_name = 'assent_branch'")) {
             throw new SQLException("the table assent_branch lacks its primary key (xid, branch), as after a copy: add it");
+        } else if (hasRow("select 1 from information_schema.tables join information_schema.engines using (engine) where "
+                + "table_schema = database() and table_name = 'assent_branch' and transactions = 'NO'")) {
+            throw new SQLException("the table assent_branch has an engine without transactions, so a failed call would keep its "
+                    + "row: convert it to InnoDB");
         }
         CHECKED_DATABASES.add(database);
     }

@@ -11,9 +11,6 @@ import jakarta.jms.XAConnectionFactory;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Proxy;
-import javax.transaction.xa.XAResource;
-import org.apache.geronimo.transaction.manager.WrapperNamedXAResource;
-import org.messaginghub.pooled.jms.JmsPoolSession;
 import org.messaginghub.pooled.jms.JmsPoolXAConnectionFactory;
 import org.messaginghub.pooled.jms.pool.PooledXAConnection;
 
@@ -23,7 +20,7 @@ public final class AssentJms {
     }
 
     /**
-     * Returns a pool whose sessions join the transaction in which they are created.
+     * Returns a pool whose sessions join the transaction in which they are created. Without one, they have the requested mode.
      *
      * @param resource the broker's name in the cluster, registered with the kind {@code application}
      */
@@ -41,12 +38,7 @@ public final class AssentJms {
 
             @Override
             protected PooledXAConnection createPooledConnection(Connection connection) {
-                return new PooledXAConnection(connection, jta) {
-                    @Override
-                    protected XAResource createXaResource(JmsPoolSession session) throws JMSException {
-                        return new WrapperNamedXAResource(session.getXAResource(), resource);
-                    }
-                };
+                return new JmsSessions(jta, resource, connection);
             }
         };
         pool.setConnectionFactory(target);

@@ -61,7 +61,7 @@ final class AtCheck {
         boolean isAt = isConfirmed || leases.stream().anyMatch(lease -> lease.tables().hasCalledAt());
         for (Pool.Lease lease : leases) {
             TableWatch tables = lease.tables();
-            if (lease.hasVotedAsAt() || tables.hasCalledAt() || isAt && lease.isMysqlAt()) {
+            if (lease.hasVotedAsAt() || tables.hasCalledAt() || isAt && lease.detectMysqlAt()) {
                 tables.checkNotifications("an AT branch");
             } else if (tables.hasChangedRows()) {
                 work.writes++;

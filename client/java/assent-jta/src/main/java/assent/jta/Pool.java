@@ -561,7 +561,7 @@ final class Pool {
         }
 
         /** The same for MariaDB and MySQL, at the cost of a round trip. */
-        boolean isMysqlAt() throws SQLException {
+        boolean detectMysqlAt() throws SQLException {
             try (PreparedStatement statement = session.isMysql()
                     ? session.driver.prepareStatement("select 1 from dual where @assent_at_xid is not null") : null) {
                 if (statement != null && session.run(statement, statement::executeQuery).next()) {

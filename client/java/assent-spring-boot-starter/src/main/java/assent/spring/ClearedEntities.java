@@ -84,12 +84,20 @@ final class ClearedEntities implements TransactionSynchronization {
 
     /** For the library, which imitates the end of a method's own transaction. */
     static void clearQuietly(Session session) {
-        for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
-            if (each instanceof ClearedEntities watch && watch.session == session) {
-                watch.loaded.clear();
-            }
+        ClearedEntities watch = findRegistered(session);
+        if (watch != null) {
+            watch.loaded.clear();
         }
         session.clear();
+    }
+
+    private static ClearedEntities findRegistered(Session session) {
+        for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
+            if (each instanceof ClearedEntities watch && watch.session == session) {
+                return watch;
+            }
+        }
+        return null;
     }
 
     /** Null unless the thread has a transaction that may write. */
@@ -100,13 +108,11 @@ final class ClearedEntities implements TransactionSynchronization {
                         && TransactionSynchronizationManager.isCurrentTransactionReadOnly()) {
             return null;
         }
-        for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
-            if (each instanceof ClearedEntities watch && watch.session == session) {
-                return watch;
-            }
+        ClearedEntities watch = findRegistered(session);
+        if (watch == null) {
+            watch = new ClearedEntities(doubts, session);
+            TransactionSynchronizationManager.registerSynchronization(watch);
         }
-        ClearedEntities watch = new ClearedEntities(doubts, session);
-        TransactionSynchronizationManager.registerSynchronization(watch);
         return watch;
     }
 

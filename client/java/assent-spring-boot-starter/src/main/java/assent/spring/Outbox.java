@@ -203,6 +203,8 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
      */
     private final class Hooks implements TransactionSynchronization {
         private final OutboxWriter.Batch batch = writer.batch();
+        /** Whether its method has joined a transaction that has ended, as in a transactional event listener. */
+        private boolean isLate = HAS_LISTENERS && OutboxCommits.hasEnded(dataSource);
         private OutboxLocks locks;
         private boolean scheduled;
         private boolean completing;
@@ -288,10 +290,22 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
             }
         }
 
+        /** Only this tells a method that has joined a transaction of its success. */
+        @Override
+        public void afterCommit() {
+            if (isLate) {
+                isLate = false;
+                commitLateRows();
+            }
+        }
+
         @Override
         public void afterCompletion(int status) {
             if (status == STATUS_COMMITTED && !completing && OpenManagers.findOwner(dataSource) == null) {
                 commitLateRows();
+            } else if (isLate) {
+                doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a method has failed after it joined a "
+                        + "transaction that had ended, so its messages may be delivered. Give a listener REQUIRES_NEW");
             }
             batch.afterCompletion();
         }

@@ -83,8 +83,7 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
 
     /** A client has created this request, and may have lost the interceptor. */
     void expectRequest(Object request, String method, URI uri) {
-        if (!AssentPropagation.isSafe(method) && propagation.hasTransaction() && uri.getScheme() != null
-                && uri.getRawAuthority() != null) {
+        if (!AssentPropagation.isSafe(method) && propagation.hasTransaction()) {
             findService(uri).ifPresent(service -> propagation.expectRequest(request, service));
         }
     }
@@ -102,7 +101,7 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
 
     /** Whether a request of this thread is part of a transaction. */
     boolean joins(String method, URI uri) {
-        if (uri.getScheme() == null || uri.getRawAuthority() == null) { // a later interceptor may add them
+        if (!hasOrigin(uri)) { // a later interceptor may add it
             if (!AssentPropagation.isSafe(method) && propagation.hasTransaction()) {
                 warnOfUnlisted("a relative URL");
             }
@@ -141,8 +140,7 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
 
     /** Call it after a request that has not joined. {@code refusal} is the header of its response, or null. */
     void noteSent(String method, URI uri, String refusal) {
-        if (refusal == null && !AssentPropagation.isSafe(method) && !propagation.hasTransaction() && uri.getScheme() != null
-                && uri.getRawAuthority() != null && isListed(uri)) {
+        if (refusal == null && !AssentPropagation.isSafe(method) && !propagation.hasTransaction() && isListed(uri)) {
             propagation.noteSentOutsideCall();
         }
     }
@@ -156,7 +154,12 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
     }
 
     private Optional<String> findService(URI uri) {
-        return services.stream().filter((formatOrigin(uri) + uri.getPath() + "/")::startsWith).findFirst();
+        return hasOrigin(uri) ? services.stream().filter((formatOrigin(uri) + uri.getPath() + "/")::startsWith).findFirst()
+                : Optional.empty();
+    }
+
+    private static boolean hasOrigin(URI uri) {
+        return uri.getScheme() != null && uri.getRawAuthority() != null;
     }
 
     AssentPropagation propagation() {

@@ -1,0 +1,135 @@
+package assent.jta;
+
+import assent.jta.internal.DoubtPolicy.Refusal;
+import assent.jta.internal.Jdbc;
+import jakarta.jms.Connection;
+import jakarta.jms.JMSException;
+import jakarta.jms.MessageConsumer;
+import jakarta.jms.MessageProducer;
+import jakarta.jms.QueueReceiver;
+import jakarta.jms.QueueSender;
+import jakarta.jms.QueueSession;
+import jakarta.jms.Session;
+import jakarta.jms.TopicPublisher;
+import jakarta.jms.TopicSession;
+import jakarta.jms.TopicSubscriber;
+import jakarta.jms.XASession;
+import jakarta.transaction.Status;
+import java.lang.reflect.Proxy;
+import java.util.List;
+import javax.transaction.xa.XAResource;
+import org.apache.geronimo.transaction.manager.WrapperNamedXAResource;
+import org.messaginghub.pooled.jms.JmsPoolSession;
+import org.messaginghub.pooled.jms.pool.PooledConnection;
+import org.messaginghub.pooled.jms.pool.PooledSessionKey;
+import org.messaginghub.pooled.jms.pool.PooledXAConnection;
+
+/**
+ * The sessions of one connection to a broker. Outside a transaction, the pool would acknowledge and send each message at once,
+ * whatever the requested mode, so that a listener that fails would lose its message.
+ */
+final class JmsSessions extends PooledXAConnection {
+    private static final List<Class<?>> INTERFACES = List.of(Session.class, QueueSession.class, TopicSession.class,
+            XASession.class, MessageProducer.class, QueueSender.class, TopicPublisher.class, MessageConsumer.class,
+            QueueReceiver.class, TopicSubscriber.class);
+
+    private final AssentJta jta;
+    private final String resource;
+    /** Local sessions on the same connection. */
+    private final PooledConnection local;
+    private volatile Boolean hasLocalSessions;
+
+    JmsSessions(AssentJta jta, String resource, Connection provider) {
+        super(provider, jta);
+        this.jta = jta;
+        this.resource = resource;
+        local = new PooledConnection(provider) {
+            @Override
+            protected Session makeSession(PooledSessionKey key) throws JMSException {
+                return new Watch(key.isTransacted()).wrap(super.makeSession(key));
+            }
+        };
+        local.setMaxSessionsPerConnection(-1);
+        local.setMaxIdleSessionsPerConnection(0); // only closing one gives its unacknowledged messages back
+    }
+
+    @Override
+    public Session createSession(boolean transacted, int mode) throws JMSException {
+        boolean defers = transacted || mode == Session.CLIENT_ACKNOWLEDGE || mode > Session.DUPS_OK_ACKNOWLEDGE;
+        if (!defers || jta.getStatus() != Status.STATUS_NO_TRANSACTION) {
+            return super.createSession(transacted, mode);
+        } else if (probeLocalSessions()) {
+            return local.createSession(transacted, mode);
+        }
+        warn("the XA connections of " + resource + " have no local transactions, so a session outside JTA acknowledges and "
+                + "sends at once. Give the listener the JTA transaction manager, or a connection factory without XA");
+        return super.createSession(false, Session.AUTO_ACKNOWLEDGE);
+    }
+
+    /** ActiveMQ Classic has none. */
+    private boolean probeLocalSessions() {
+        if (hasLocalSessions == null) {
+            try (Session probe = getConnection().createSession(true, Session.SESSION_TRANSACTED)) {
+                hasLocalSessions = probe.getTransacted();
+            } catch (JMSException e) { // if the connection has failed, so will the next session
+                return false;
+            }
+        }
+        return hasLocalSessions;
+    }
+
+    /** The pool gives this mode to the sessions that it enlists, and to no others. */
+    @Override
+    protected Session makeSession(PooledSessionKey key) throws JMSException {
+        Session session = super.makeSession(key);
+        return key.getAckMode() == Session.CLIENT_ACKNOWLEDGE ? session : new Watch(false).wrap(session);
+    }
+
+    @Override
+    protected XAResource createXaResource(JmsPoolSession session) throws JMSException {
+        return new WrapperNamedXAResource(session.getXAResource(), resource);
+    }
+
+    private void warn(String reason) {
+        jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, reason);
+    }
+
+    /** Observes a session that is part of no JTA transaction, with its producers and consumers. */
+    private final class Watch {
+        private final boolean isTransacted;
+        private boolean hasSent;
+        /** Whether the latest rollback has dropped messages. The pool runs one before it closes the session. */
+        private boolean hasDropped;
+
+        Watch(boolean isTransacted) {
+            this.isTransacted = isTransacted;
+        }
+
+        @SuppressWarnings("unchecked")
+        <T> T wrap(T target) {
+            Class<?>[] types = INTERFACES.stream().filter(type -> type.isInstance(target)).toArray(Class<?>[]::new);
+            return (T) Proxy.newProxyInstance(Session.class.getClassLoader(), types, (self, method, args) -> {
+                if (method.getName().equals("equals")) {
+                    return self == args[0];
+                }
+                noteCall(target instanceof Session, method.getName());
+                Object result = Jdbc.forward(target, method, args);
+                return result instanceof MessageProducer || result instanceof MessageConsumer ? wrap(result) : result;
+            });
+        }
+
+        private void noteCall(boolean isOfSession, String name) {
+            boolean sends = name.equals("send") || name.equals("publish");
+            if ((sends || name.startsWith("receive")) && !isTransacted && jta.isActive()) {
+                warn("a JMS session that precedes its transaction takes no part in it, so no rollback undoes what it sends or "
+                        + "receives. Create the session in the transaction, and do not cache it");
+            } else if (name.equals("commit") || name.equals("rollback")) {
+                hasDropped = hasSent && name.equals("rollback");
+                hasSent = false;
+            } else if (isOfSession && name.equals("close") && hasDropped) {
+                warn("a transacted JMS session outside JTA is closed without commit() or rollback(), which drops its messages");
+            }
+            hasSent |= sends && isTransacted;
+        }
+    }
+}

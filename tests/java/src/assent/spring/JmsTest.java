@@ -1,0 +1,133 @@
+package assent.spring;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import assent.jta.AssentJta;
+import assent.test.World;
+import jakarta.jms.Connection;
+import jakarta.jms.ConnectionFactory;
+import jakarta.jms.JMSContext;
+import jakarta.jms.MessageListener;
+import jakarta.jms.MessageProducer;
+import jakarta.jms.Session;
+import java.util.Arrays;
+import java.util.List;
+import java.util.UUID;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.logging.Logger;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.jms.connection.JmsTransactionManager;
+import org.springframework.jms.core.JmsTemplate;
+import org.springframework.jms.listener.DefaultMessageListenerContainer;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/** JMS sessions that are part of no JTA transaction. */
+class JmsTest {
+    private static final Logger LOG = Logger.getLogger("assent.jta");
+    private static final List<String> WARNINGS = new CopyOnWriteArrayList<>();
+    private static ConfigurableApplicationContext context;
+    private static ConnectionFactory factory;
+
+    private final JmsTemplate jms = new JmsTemplate(factory);
+    private final String queue = UUID.randomUUID().toString();
+
+    @BeforeAll
+    static void startApplication() throws Exception {
+        context = StarterTest.start(StarterTest.Bank.class, "assent.nodes=" + World.NODES, "spring.artemis.mode=native",
+                "spring.artemis.broker-url=" + World.broker(), "logging.level.assent.jta=warn",
+                "assent.datasources.bank-a.url=" + World.POSTGRESQL, "assent.datasources.bank-a.username=assent",
+                "assent.datasources.bank-a.password=" + World.PASSWORD, "assent.datasources.bank-a.primary=true",
+                "assent.datasources.bank-b.url=" + World.MARIADB, "assent.datasources.bank-b.username=assent",
+                "assent.datasources.bank-b.password=" + World.PASSWORD);
+        factory = context.getBean(JmsTemplate.class).getConnectionFactory();
+        LOG.setFilter(one -> WARNINGS.add(one.getMessage() + Arrays.toString(one.getParameters())));
+    }
+
+    @AfterAll
+    static void stopApplication() {
+        LOG.setFilter(null);
+        context.close();
+    }
+
+    /** The queue keeps its order, so a further message marks its end. */
+    private void assertQueued(String... texts) {
+        jms.convertAndSend(queue, "end");
+        jms.setReceiveTimeout(90_000);
+        for (String text : texts) {
+            assertEquals(text, jms.receiveAndConvert(queue));
+        }
+        assertEquals("end", jms.receiveAndConvert(queue));
+    }
+
+    @Test
+    void aTransactedListenerThatFailsGetsItsMessageAgain() throws Exception {
+        AtomicInteger deliveries = new AtomicInteger();
+        DefaultMessageListenerContainer container = new DefaultMessageListenerContainer();
+        container.setConnectionFactory(factory);
+        container.setDestinationName(queue);
+        container.setSessionTransacted(true);
+        container.setErrorHandler(error -> { });
+        container.setMessageListener((MessageListener) message -> assertTrue(1 / deliveries.getAndIncrement() > 0));
+        container.afterPropertiesSet();
+        container.start();
+        jms.convertAndSend(queue, "order");
+        World.await("it is delivered again", () -> deliveries.get() == 2);
+        container.shutdown();
+    }
+
+    @ParameterizedTest
+    @ValueSource(ints = {Session.CLIENT_ACKNOWLEDGE, Session.SESSION_TRANSACTED})
+    void aMessageThatIsNotAcknowledgedStays(int mode) throws Exception {
+        jms.convertAndSend(queue, "order");
+        try (Connection connection = factory.createConnection()) {
+            connection.start();
+            Session session = connection.createSession(mode);
+            assertEquals("order", session.createConsumer(session.createQueue(queue)).receive(90_000).getBody(String.class));
+        }
+        try (JMSContext other = factory.createContext(mode)) {
+            assertEquals("order", other.createConsumer(other.createQueue(queue)).receive(90_000).getBody(String.class));
+        }
+        assertQueued("order");
+    }
+
+    @Test
+    void onlyALocalCommitSends() throws Exception {
+        TransactionTemplate local = new TransactionTemplate(new JmsTransactionManager(factory));
+        assertThrows(ArithmeticException.class, () -> local.executeWithoutResult(status -> {
+            jms.convertAndSend(queue, "rolled back");
+            throw new ArithmeticException();
+        }));
+        local.executeWithoutResult(status -> jms.convertAndSend(queue, "committed"));
+        assertTrue(WARNINGS.stream().noneMatch(one -> one.contains("closed without commit()")), WARNINGS::toString);
+        try (JMSContext left = factory.createContext(Session.SESSION_TRANSACTED)) {
+            left.createProducer().send(left.createQueue(queue), "left");
+        }
+        assertTrue(WARNINGS.toString().contains("closed without commit()"), WARNINGS::toString);
+        assertQueued("committed");
+    }
+
+    @Test
+    void aSessionThatPrecedesItsTransactionIsReported() throws Exception {
+        AssentJta jta = context.getBean(AssentJta.class);
+        try (Connection connection = factory.createConnection()) {
+            Session session = connection.createSession();
+            MessageProducer producer = session.createProducer(session.createQueue(queue));
+            producer.send(session.createTextMessage("before"));
+            jta.begin();
+            jms.convertAndSend(queue, "joined");
+            boolean hasWarnedEarly = WARNINGS.toString().contains("precedes its transaction");
+            producer.send(session.createTextMessage("apart"));
+            jta.rollback();
+            assertTrue(!hasWarnedEarly && WARNINGS.toString().contains("precedes its transaction"), WARNINGS::toString);
+        }
+        assertQueued("before", "apart");
+    }
+}
