@@ -86,6 +86,7 @@ int assent_xa_coordinator_describe(struct assent_client *client, const char *res
         copy_member(out->role, sizeof out->role, &reply, "user");
         copy_member(out->database, sizeof out->database, &reply, "database");
         copy_member(out->location, sizeof out->location, &reply, "location");
+        copy_member(out->kind, sizeof out->kind, &reply, "kind");
     }
     assent_reply_close(&reply);
     return assent_xa_lacks_resolve(rc) ? ASSENT_OK : rc; /* an older cluster lacks this query too */

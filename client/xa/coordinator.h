@@ -31,6 +31,7 @@ struct xa_coordinator_branch {
 struct xa_resource {
     char role[256], database[256];
     char location[256]; /* PostgreSQL: "system identifier:oid of the database" */
+    char kind[32];
 };
 int assent_xa_coordinator_describe(struct assent_client *client, const char *resource,
                                    struct xa_resource *out, char detail[XA_DETAIL_BYTES]);

@@ -28,7 +28,7 @@ enum xa_act {
     XA_ACT_PREPARE,
     XA_ACT_COMMIT,            /* what is prepared.  ASSENT_NOT_FOUND: it has ended, in either way */
     XA_ACT_ROLLBACK_PREPARED, /* likewise */
-    XA_ACT_ROLLBACK,          /* what is not prepared, also after an error */
+    XA_ACT_ROLLBACK, /* what is not prepared, also after an error.  ASSENT_CORRUPT: the program has committed */
     XA_ACT_NR
 };
 
@@ -63,14 +63,17 @@ struct xa_resource;
 struct xa_driver {
     /* While a branch is prepared, the session that prepared it takes no other work. */
     bool keeps_session;
+    const char *kinds[2]; /* of the resources that it serves */
     /* Start the branch's transaction.  ASSENT_INVALID if one is open. */
     int (*start)(struct xa_branch *b);
     /* After the work: did it write?  An error: the branch can only be rolled back. */
     int (*vote)(struct xa_branch *b, enum xa_vote *vote);
-    /* Could the cluster finish the branch once it is prepared?  ASSENT_INVALID if not.  Both are NULL where any
+    /* Could the cluster finish the branch once it is prepared?  ASSENT_INVALID if not.  NULL where any
      * account can finish any branch of the server. */
     int (*check)(struct xa_branch *b, const struct xa_resource *resource);
     unsigned long (*get_session)(const struct xa_branch *b);
+    /* The name that a connection needs in order to learn the branch's outcome, or NULL. */
+    const char *(*get_database)(const struct xa_branch *b);
     /* Write the guard row of a branch that wrote and get it ready for the act that follows. */
     int (*ready)(struct xa_branch *b, enum xa_act next);
     /* Send the statement of an act; then wait for its end.  In between others may be sent

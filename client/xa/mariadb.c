@@ -5,6 +5,7 @@
  * also has to: a session with a prepared branch takes no other statement. */
 #include <mysql.h>
 
+#include <errmsg.h>
 #include <mysqld_error.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,7 +22,7 @@ static const struct {
     const char *sql, *after;
     bool end; /* XA END comes first, and may fail */
 } acts[XA_ACT_NR] = {
-    [XA_ACT_READ] = {"xa commit", " one phase", true},
+    [XA_ACT_READ] = {"xa commit", " one phase", false},
     [XA_ACT_ONE_PHASE] = {"xa commit", " one phase", false},
     [XA_ACT_PREPARE] = {"xa prepare", "", false},
     [XA_ACT_COMMIT] = {"xa commit", "", false},
@@ -120,11 +121,17 @@ static void set_reconnect(struct xa_branch *b, my_bool on, int *was)
         *was = before != 0;
 }
 
-static int mariadb_start(struct xa_branch *b)
+static bool has_status(const struct xa_branch *b, unsigned flag)
 {
     unsigned status = 0;
-    if (mariadb_get_infov(b->conn, MARIADB_CONNECTION_SERVER_STATUS, &status) == 0 &&
-        (status & SERVER_STATUS_IN_TRANS) != 0)
+    return mariadb_get_infov(b->conn, MARIADB_CONNECTION_SERVER_STATUS, &status) == 0 && (status & flag) != 0;
+}
+
+static int mariadb_start(struct xa_branch *b)
+{
+    if (has_status(b, SERVER_STATUS_IN_TRANS) && mysql_errno(b->conn) != 0) /* an error carries no status */
+        (void)mysql_query(b->conn, "do 0");
+    if (has_status(b, SERVER_STATUS_IN_TRANS))
         return refused(b, ASSENT_INVALID, "the connection has a transaction already");
     set_reconnect(b, 0, &b->reconnect);
     /* Counting costs the server more than the branch does, so it is left out where it was not needed
@@ -139,18 +146,20 @@ static int mariadb_start(struct xa_branch *b)
 }
 
 /* Locks without writes are kept: the branch ends after the writers have committed.  A branch of which
- * nothing is known counts as a writer, which is never wrong, only dearer. */
+ * nothing is known counts as a writer, which is never wrong, only dearer.  A reader's XA END fails if a
+ * deadlock or a reset of the session has ended the branch, which the counters do not show. */
 static int mariadb_vote(struct xa_branch *b, enum xa_vote *vote)
 {
     uint64_t now = 0;
     int rc = last_wrote(b, &b->kept.wrote);
     *vote = XA_WROTE;
-    if (rc != ASSENT_OK || b->kept.wrote || !b->counted)
+    if (rc != ASSENT_OK)
         return rc;
-    rc = written(b, &now);
-    if (rc == ASSENT_OK)
-        *vote = now == b->written ? XA_READ : XA_WROTE;
-    return rc;
+    if (!has_status(b, SERVER_STATUS_IN_TRANS_READONLY) &&
+        (b->kept.wrote || !b->counted || (rc = written(b, &now)) != ASSENT_OK || now != b->written))
+        return rc;
+    *vote = XA_READ;
+    return run_named(b, "xa end");
 }
 
 /* The xid is new, so only a tombstone can be there before. */
@@ -215,7 +224,11 @@ static int mariadb_send(struct xa_branch *b, enum xa_act act)
         rv = send_named(b, "xa end", "");
     if (rv == 0)
         rv = send_named(b, acts[act].sql, acts[act].after);
-    return rv == 0 ? ASSENT_OK : assent_guard_mariadb_error(b->conn, &b->said);
+    const int rc = rv == 0 ? ASSENT_OK : assent_guard_mariadb_error(b->conn, &b->said);
+    /* Unread results prevent the rollback.  The program's later statements would be lost with the branch. */
+    if (act == XA_ACT_ROLLBACK && b->said.native == CR_COMMANDS_OUT_OF_SYNC)
+        (void)mariadb_cancel(b->conn);
+    return rc;
 }
 
 static int mariadb_result(struct xa_branch *b, enum xa_act act)
@@ -249,6 +262,17 @@ static int mariadb_outcome(struct xa_branch *b, bool *committed)
     return ASSENT_OK;
 }
 
+static unsigned long mariadb_get_session(const struct xa_branch *b)
+{
+    return mysql_thread_id(b->conn);
+}
+
+static const char *mariadb_get_database(const struct xa_branch *b)
+{
+    const MYSQL *conn = b->conn;
+    return strchr(b->call.table, '.') == NULL ? conn->db : NULL; /* only the guard row matters */
+}
+
 static void mariadb_leave(struct xa_branch *b)
 {
     set_reconnect(b, (my_bool)b->reconnect, NULL);
@@ -256,8 +280,11 @@ static void mariadb_leave(struct xa_branch *b)
 
 const struct xa_driver assent_xa_mariadb_driver = {
     .keeps_session = true,
+    .kinds = {"mariadb", "mysql"},
     .start = mariadb_start,
     .vote = mariadb_vote,
+    .get_session = mariadb_get_session,
+    .get_database = mariadb_get_database,
     .ready = mariadb_ready,
     .send = mariadb_send,
     .result = mariadb_result,

@@ -3,13 +3,18 @@
  *
  * A statement that ends a transaction may succeed without doing it: PREPARE TRANSACTION and
  * COMMIT of a failed transaction roll back and answer with the tag ROLLBACK.  So every tag is
- * compared. */
+ * compared.
+ *
+ * The setting assent.branch shows whether the program has ended the transaction.  Within it, the value is 1.
+ * After a commit it is the branch's name, and after a rollback the earlier value.  Unlike a cursor or a
+ * savepoint, a setting lets the program choose the isolation level. */
 #include <libpq-fe.h>
 
 #include <endian.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <time.h>
 
 #include "assent/xa.h"
@@ -23,6 +28,8 @@
 #define LOOK_NS (20 * 1000 * 1000)
 /* How long the guard row of such a transaction is waited for. */
 #define OUTCOME_WAIT_MS 2000
+#define MARK            "pg_catalog.current_setting('assent.branch', true)"
+#define ENDED_EARLY     "the program has ended the branch's transaction by itself, or run RESET ALL"
 
 static const struct {
     const char *sql, *tag;
@@ -33,7 +40,6 @@ static const struct {
     [XA_ACT_PREPARE] = {"prepare transaction", "PREPARE TRANSACTION", true},
     [XA_ACT_COMMIT] = {"commit prepared", "COMMIT PREPARED", true},
     [XA_ACT_ROLLBACK_PREPARED] = {"rollback prepared", "ROLLBACK PREPARED", true},
-    [XA_ACT_ROLLBACK] = {"rollback", "ROLLBACK", false},
 };
 
 static int refused(struct xa_branch *b, int code, const char *why)
@@ -57,10 +63,12 @@ static int run(struct xa_branch *b, const char *sql, int n, const char *const *v
 static int pq_start(struct xa_branch *b)
 {
     PGresult *answer;
+    char sql[PREPARED_BYTES_MAX + 96];
     PGTransactionStatusType status = PQtransactionStatus(b->conn);
     if (status != PQTRANS_IDLE && status != PQTRANS_UNKNOWN)
         return refused(b, ASSENT_INVALID, "the connection has a transaction already");
-    int rc = run(b, "begin", 0, NULL, &answer);
+    snprintf(sql, sizeof sql, "begin; set assent.branch = '%s'; set local assent.branch = 1", b->name.gid);
+    int rc = run(b, sql, 0, NULL, &answer);
     PQclear(answer);
     return rc;
 }
@@ -79,20 +87,22 @@ static int ended_if_serializable(struct xa_branch *b, const char *isolation, enu
 
 /* Columns: number of the transaction, null without writes; level of isolation; whether a guard row can be
  * written (a refused insert would cost the branch, so the rights are asked for before); what tells the
- * first one without a statement; the start of the server and of the transaction. */
+ * first one without a statement; the start of the server and of the transaction; the mark. */
 static const char vote_sql[] =
     "select pg_current_xact_id_if_assigned()::text, current_setting('transaction_isolation'), "
     "coalesce(has_table_privilege(to_regclass($1), 'select') and has_table_privilege(to_regclass($1), "
     "'insert') and has_table_privilege(to_regclass($1), 'update'), false), "
     "'pg_catalog.pg_current_xact_id_if_assigned()'::regprocedure::oid, "
-    "concat(extract(epoch from pg_postmaster_start_time()), ' ', extract(epoch from now()))";
+    "concat(extract(epoch from pg_postmaster_start_time()), ' ', extract(epoch from now())), " MARK;
 
 static int vote_ask(struct xa_branch *b, enum xa_vote *vote)
 {
     PGresult *answer;
     const char *table = b->call.table[0] != '\0' ? b->call.table : NULL;
     int rc = run(b, vote_sql, 1, &table, &answer);
-    if (rc == ASSENT_OK && PQgetisnull(answer, 0, 0)) {
+    if (rc == ASSENT_OK && strcmp(PQgetvalue(answer, 0, 5), "1") != 0) {
+        rc = refused(b, ASSENT_INVALID, ENDED_EARLY);
+    } else if (rc == ASSENT_OK && PQgetisnull(answer, 0, 0)) {
         rc = ended_if_serializable(b, PQgetvalue(answer, 0, 1), vote);
     } else if (rc == ASSENT_OK) {
         snprintf(b->number, sizeof b->number, "%s", PQgetvalue(answer, 0, 0));
@@ -120,7 +130,7 @@ static uint64_t number_ask(struct xa_branch *b)
 static int pq_vote(struct xa_branch *b, enum xa_vote *vote)
 {
     if (PQtransactionStatus(b->conn) == PQTRANS_IDLE)
-        return refused(b, ASSENT_INVALID, "the program has ended the branch's transaction by itself");
+        return refused(b, ASSENT_INVALID, ENDED_EARLY);
     *vote = XA_WROTE;
     bool known = b->kept.table && b->call.table[0] != '\0' && PQtransactionStatus(b->conn) == PQTRANS_INTRANS;
     uint64_t number = known ? number_ask(b) : 0;
@@ -175,6 +185,11 @@ static unsigned long pq_get_session(const struct xa_branch *b)
     return (unsigned long)PQbackendPID(b->conn);
 }
 
+static const char *pq_get_database(const struct xa_branch *b)
+{
+    return PQdb(b->conn);
+}
+
 /* In one phase the number of the transaction replaces a missing row, though not after a crash. */
 static int pq_ready(struct xa_branch *b, enum xa_act next)
 {
@@ -191,15 +206,15 @@ static bool writes_row(const struct xa_branch *b, enum xa_act act)
 }
 
 /* The xid is new, so only a tombstone can be there before.  The text ends where the statement of the act
- * begins. */
+ * begins.  The state is the mark, so that the insert fails in any other transaction. */
 static int row_write(struct xa_branch *b, char *sql, size_t size)
 {
     char *xid = PQescapeLiteral(b->conn, b->call.gid, strlen(b->call.gid));
     char *branch = PQescapeLiteral(b->conn, b->call.branch, strlen(b->call.branch));
     int n = xid == NULL || branch == NULL
                 ? -1
-                : snprintf(sql, size, GUARD_SQL_INSERT("%s", "%s", "%s", "%d", "%llu") "; ", b->call.table,
-                           xid, branch, ASSENT_GUARD_TRIED, (unsigned long long)b->call.token);
+                : snprintf(sql, size, GUARD_SQL_INSERT("%s", "%s", "%s", MARK "::int", "%llu") "; ",
+                           b->call.table, xid, branch, (unsigned long long)b->call.token);
     PQfreemem(xid);
     PQfreemem(branch);
     return n;
@@ -208,18 +223,36 @@ static int row_write(struct xa_branch *b, char *sql, size_t size)
 static int row_failed(struct xa_branch *b, int rc)
 {
     b->kept.table = false; /* the next branch looks again */
+    if (strcmp(b->said.sqlstate, "22P02") == 0 || strcmp(b->said.sqlstate, "23502") == 0) /* no 1, or null */
+        return refused(b, ASSENT_INVALID, ENDED_EARLY);
     if (rc == ASSENT_EXISTS)
         return refused(b, ASSENT_TXN_DECIDED, "the branch has been given up by the cluster");
     return (rc == ASSENT_NOT_FOUND || rc == ASSENT_FOREIGN) && !b->table_required ? ASSENT_BUSY : rc;
 }
 
+/* PQexec() first discards the results that the program has left unread.  A refused PREPARE or COMMIT has
+ * rolled back already.  If the transaction stayed open, the program's next commit would include the branch. */
+static int roll_back(struct xa_branch *b)
+{
+    PGresult *answer;
+    const bool is_idle = PQtransactionStatus(b->conn) == PQTRANS_IDLE;
+    int rc = run(b, is_idle ? "select " MARK : "rollback; select " MARK, 0, NULL, &answer);
+    if (rc == ASSENT_OK && strcmp(PQgetvalue(answer, 0, 0), b->name.gid) == 0)
+        rc = refused(b, ASSENT_CORRUPT, "the program has committed the branch by itself, so that work stays");
+    else if (rc != ASSENT_OK && PQstatus(b->conn) == CONNECTION_OK &&
+             PQtransactionStatus(b->conn) != PQTRANS_IDLE)
+        (void)shutdown(PQsocket(b->conn), SHUT_RDWR);
+    PQclear(answer);
+    return rc;
+}
+
 static int pq_send(struct xa_branch *b, enum xa_act act)
 {
-    char sql[ASSENT_GUARD_TABLE_MAX + 4 * ASSENT_GUARD_ID_BYTES_MAX + PREPARED_BYTES_MAX + 160];
+    char sql[ASSENT_GUARD_TABLE_MAX + 4 * ASSENT_GUARD_ID_BYTES_MAX + PREPARED_BYTES_MAX + 224];
     int row = 0;
     memset(&b->said, 0, sizeof b->said);
-    if (act == XA_ACT_ROLLBACK && PQtransactionStatus(b->conn) == PQTRANS_IDLE)
-        return ASSENT_OK; /* a refused PREPARE or COMMIT has done it */
+    if (act == XA_ACT_ROLLBACK)
+        return roll_back(b);
     if (writes_row(b, act) && (row = row_write(b, sql, sizeof sql)) < 0)
         return assent_guard_pq_error(b->conn, NULL, &b->said);
     if (acts[act].named)
@@ -240,10 +273,10 @@ static int finished_elsewhere(int rc, const char *sqlstate)
 
 static int pq_result(struct xa_branch *b, enum xa_act act)
 {
+    if (act == XA_ACT_ROLLBACK)
+        return ASSENT_OK;
     PGresult *answer = PQgetResult(b->conn), *more;
     int rc = ASSENT_OK;
-    if (answer == NULL && act == XA_ACT_ROLLBACK)
-        return ASSENT_OK;
     bool row = writes_row(b, act); /* it has an answer of its own, the first */
     if (row && PQresultStatus(answer) == PGRES_COMMAND_OK) {
         PQclear(answer);
@@ -263,7 +296,8 @@ static int pq_result(struct xa_branch *b, enum xa_act act)
     PQclear(answer);
     while ((more = PQgetResult(b->conn)) != NULL)
         PQclear(more);
-    return rc;
+    return rc != ASSENT_OK && act == XA_ACT_READ && PQstatus(b->conn) == CONNECTION_BAD ? ASSENT_UNREACHABLE
+                                                                                        : rc;
 }
 
 /* Crash recovery and a promoted standby give the numbers of lost transactions to others.  So "committed"
@@ -331,10 +365,12 @@ static void pq_leave(struct xa_branch *b)
 }
 
 const struct xa_driver assent_xa_pq_driver = {
+    .kinds = {"postgresql"},
     .start = pq_start,
     .vote = pq_vote,
     .check = pq_check,
     .get_session = pq_get_session,
+    .get_database = pq_get_database,
     .ready = pq_ready,
     .send = pq_send,
     .result = pq_result,

@@ -173,12 +173,13 @@ static void leave(struct place *p)
     p->phase = FREE;
 }
 
-/* The branch cannot go on: roll it back and say so. */
+/* The branch cannot go on: roll it back and say so.  If the program has committed it, xa_rollback repeats
+ * that, because the manager takes any result of a prepare for a rollback. */
 static int give_up(struct place *p, int rc)
 {
     struct assent_guard_result why = p->branch.said;
-    if (rc != ASSENT_UNREACHABLE)
-        (void)act(&p->branch, p->kind->driver, XA_ACT_ROLLBACK);
+    if (rc != ASSENT_UNREACHABLE && act(&p->branch, p->kind->driver, XA_ACT_ROLLBACK) == ASSENT_CORRUPT)
+        return said(&p->branch.said, XA_HEURHAZ);
     leave(p);
     return said(&why, rc == ASSENT_BUSY          ? XA_RBTRANSIENT
                       : rc == ASSENT_EXISTS      ? XA_RBINTEGRITY
@@ -286,9 +287,12 @@ static int end_prepared(const XID *xid, int rmid, enum xa_act what)
 int assent_xa_switch_commit(XID *xid, int rmid, long flags)
 {
     struct place *p = holder(xid, rmid);
-    if ((flags & TMONEPHASE) != 0)
-        return p != NULL ? commit_one_phase(p) : XAER_NOTA;
-    return p == NULL ? end_prepared(xid, rmid, XA_ACT_COMMIT) : XAER_PROTO;
+    if ((flags & TMONEPHASE) == 0)
+        return p == NULL ? end_prepared(xid, rmid, XA_ACT_COMMIT) : XAER_PROTO;
+    const int rc = p != NULL ? commit_one_phase(p) : XAER_NOTA;
+    if (rc == XA_HEURHAZ)
+        leave(p);
+    return rc;
 }
 
 int assent_xa_switch_rollback(XID *xid, int rmid, long flags)
@@ -299,10 +303,10 @@ int assent_xa_switch_rollback(XID *xid, int rmid, long flags)
         return end_prepared(xid, rmid, XA_ACT_ROLLBACK_PREPARED);
     int rc = act(&p->branch, p->kind->driver, XA_ACT_ROLLBACK);
     leave(p);
-    return rc == ASSENT_OK ? XA_OK : said(&p->branch.said, XAER_RMFAIL);
+    return rc == ASSENT_OK ? XA_OK : said(&p->branch.said, rc == ASSENT_CORRUPT ? XA_HEURHAZ : XAER_RMFAIL);
 }
 
-/* Heuristic outcomes do not happen, so there is nothing to forget. */
+/* No database keeps a heuristic outcome, so there is nothing to forget. */
 int assent_xa_switch_forget(XID *xid, int rmid, long flags)
 {
     (void)xid, (void)rmid, (void)flags;

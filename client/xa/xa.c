@@ -58,6 +58,7 @@ struct assent_xa {
     bool guard_required, told; /* told: the cluster knows the transaction */
     struct member *lost;       /* LOST: the branch that knows the outcome */
     bool replaced;             /* it has a new connection */
+    char lost_database[256];   /* "": not known */
     char detail[2 * XA_DETAIL_BYTES];
     uint32_t n;
     struct member members[ASSENT_XA_BRANCHES_MAX];
@@ -297,16 +298,35 @@ static int finish(struct assent_xa *xa, int rc)
     return rc;
 }
 
-/* Roll back everywhere because of `why`, which is returned.  The locks go first: the cluster
- * may be slow to answer. */
+/* Roll back everywhere because of `why`, which is returned unless the program has committed a branch.  The
+ * locks go first: the cluster may be slow to answer. */
 static int undo(struct assent_xa *xa, int why)
 {
     (void)act_quietly(xa, PREPARED, XA_ACT_ROLLBACK_PREPARED, ENDED);
-    (void)act_quietly(xa, AT_WORK, XA_ACT_ROLLBACK, ENDED);
-    (void)act_quietly(xa, READ, XA_ACT_ROLLBACK, ENDED);
+    int rc = why;
+    for (uint32_t i = 0; i < xa->n; i++) {
+        struct member *m = &xa->members[i];
+        if (m->stage != AT_WORK && m->stage != READ)
+            continue;
+        const int sent = m->driver->send(&m->db, XA_ACT_ROLLBACK);
+        if ((sent == ASSENT_OK ? m->driver->result(&m->db, XA_ACT_ROLLBACK) : sent) == ASSENT_CORRUPT)
+            rc = complain(xa, m, ASSENT_CORRUPT);
+    }
     if (xa->told && why != ASSENT_TXN_DECIDED)
         assent_xa_coordinator_rollback(xa->client, xa->xid, "a branch failed");
-    return finish(xa, why);
+    return finish(xa, rc);
+}
+
+/* The writers have committed.  A branch that has written through a foreign table counts as a reader, and
+ * its commit can fail. */
+static int end_readers(struct assent_xa *xa)
+{
+    const int rc = act(xa, READ, XA_ACT_READ, ENDED);
+    if (rc == ASSENT_OK || rc == ASSENT_UNREACHABLE)
+        return finish(xa, ASSENT_OK);
+    const size_t n = strlen(xa->detail);
+    snprintf(xa->detail + n, sizeof xa->detail - n, "; the other branches have committed");
+    return finish(xa, ASSENT_CORRUPT);
 }
 
 /* Ask every branch whether it wrote, before any of them ends. */
@@ -361,9 +381,11 @@ static int one_phase(struct assent_xa *xa)
     rc = act(xa, AT_WORK, XA_ACT_ONE_PHASE, ENDED);
     if (rc != ASSENT_OK && rc != ASSENT_UNREACHABLE)
         return undo(xa, rc);
-    (void)act_quietly(xa, READ, XA_ACT_READ, ENDED);
     if (rc == ASSENT_OK)
-        return finish(xa, ASSENT_OK);
+        return end_readers(xa);
+    (void)act_quietly(xa, READ, XA_ACT_READ, ENDED);
+    const char *database = m->driver->get_database(&m->db);
+    snprintf(xa->lost_database, sizeof xa->lost_database, "%s", database != NULL ? database : "");
     xa->lost = m;
     xa->status = LOST;
     return ASSENT_UNKNOWN_OUTCOME;
@@ -379,8 +401,12 @@ int assent_xa_replace(struct assent_xa *xa, const struct xa_driver *driver, void
     if (xa->status != LOST || xa->lost->driver != driver)
         return refuse(xa, ASSENT_INVALID, "no branch of this kind has lost its connection in a commit");
     xa->lost->db.conn = conn;
-    xa->replaced = true;
-    return ASSENT_OK;
+    const char *database = driver->get_database(&xa->lost->db);
+    xa->replaced =
+        database == NULL || xa->lost_database[0] == '\0' || strcmp(database, xa->lost_database) == 0;
+    return xa->replaced
+               ? ASSENT_OK
+               : refuse(xa, ASSENT_INVALID, "the connection is to another database than the lost one");
 }
 
 static int ask_database(struct assent_xa *xa)
@@ -431,7 +457,6 @@ static void follow(struct assent_xa *xa)
             pause_shortly(i);
     if (xa->wait == ASSENT_XA_APPLIED && !unfinished(xa))
         assent_xa_coordinator_finished(xa->client, xa->xid);
-    (void)act_quietly(xa, READ, XA_ACT_READ, ENDED);
 }
 
 static int decide(struct assent_xa *xa)
@@ -441,7 +466,7 @@ static int decide(struct assent_xa *xa)
     snprintf(xa->detail, sizeof xa->detail, "%s", said);
     if (rc == ASSENT_OK) {
         follow(xa);
-        return finish(xa, ASSENT_OK);
+        return end_readers(xa);
     }
     /* An earlier call may have brought the commit about: then only the cluster's word counts. */
     if (rc == ASSENT_UNKNOWN_OUTCOME || (xa->status == ASKING && rc != ASSENT_TXN_DECIDED)) {
@@ -468,6 +493,14 @@ static int tell(struct assent_xa *xa)
     return assent_xa_coordinator_begin(xa->client, xa->xid, xa->timeout_ms, branches, n, xa->detail);
 }
 
+static bool serves_kind(const struct xa_driver *driver, const char *kind)
+{
+    for (size_t i = 0; i < sizeof driver->kinds / sizeof driver->kinds[0]; i++)
+        if (driver->kinds[i] != NULL && strcmp(driver->kinds[i], kind) == 0)
+            return true;
+    return kind[0] == '\0' || strcmp(kind, "application") == 0;
+}
+
 /* If this program dies, the cluster has to finish the branch.  Each connection is checked once. */
 static int check_member(struct assent_xa *xa, struct member *m)
 {
@@ -479,7 +512,13 @@ static int check_member(struct assent_xa *xa, struct member *m)
     int rc = assent_xa_coordinator_describe(xa->client, m->resource, &resource, xa->detail);
     if (rc != ASSENT_OK)
         return rc;
-    rc = m->driver->check(&m->db, &resource);
+    if (!serves_kind(m->driver, resource.kind)) {
+        snprintf(m->db.said.detail, sizeof m->db.said.detail,
+                 "the resource is registered as %s, but the connection is to another kind of database",
+                 resource.kind);
+        return complain(xa, m, ASSENT_INVALID);
+    }
+    rc = m->driver->check != NULL ? m->driver->check(&m->db, &resource) : ASSENT_OK;
     if (rc == ASSENT_UNREACHABLE)
         move(m, GONE);
     if (rc != ASSENT_OK)
@@ -493,7 +532,7 @@ static int two_phases(struct assent_xa *xa)
 {
     int rc = ASSENT_OK;
     for (uint32_t i = 0; i < xa->n && rc == ASSENT_OK; i++)
-        if (xa->members[i].stage == AT_WORK && xa->members[i].driver->check != NULL)
+        if (xa->members[i].stage == AT_WORK)
             rc = check_member(xa, &xa->members[i]);
     if (rc == ASSENT_OK)
         rc = ready(xa, XA_ACT_PREPARE);
@@ -524,10 +563,7 @@ int assent_xa_commit(struct assent_xa *xa)
         return undo(xa, rc);
     if (writers > 1)
         return two_phases(xa);
-    if (writers == 1)
-        return one_phase(xa);
-    (void)act(xa, READ, XA_ACT_READ, ENDED); /* nothing was written that could be lost */
-    return finish(xa, ASSENT_OK);
+    return writers == 1 ? one_phase(xa) : end_readers(xa);
 }
 
 int assent_xa_rollback(struct assent_xa *xa)

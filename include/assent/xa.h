@@ -26,6 +26,8 @@
  * What the functions return (assent/error.h): every call tells one thing for certain.
  *   ASSENT_OK               It is done.
  *   ASSENT_UNKNOWN_OUTCOME  Only assent_xa_commit() returns this: see there.
+ *   ASSENT_CORRUPT          A part may be committed: the program has committed a branch by itself,
+ *                           or a write through a foreign table has failed at its commit.
  *   any other code          After assent_xa_commit(): everything is rolled back.  After another
  *                           function: it changed nothing, and the transaction goes on.  If the
  *                           database refused, the codes are those of assent/guard.h.
@@ -118,20 +120,22 @@ int assent_xa_mariadb_join(struct assent_xa *xa, const char *resource, const cha
  *                           assent_xa_commit() again, as often as you like: it asks and changes
  *                           nothing.  If assent_xa_lost() names a branch, replace its connection
  *                           first.
+ *   ASSENT_CORRUPT          A part may be committed: see above.
  *   any other code          Everything is rolled back.  assent_error_retry() tells whether the
  *                           same work may succeed later (deadlocks, a lost connection).
  * A connection to MariaDB that was lost, or whose branch is in doubt, has to be closed. */
 int assent_xa_commit(struct assent_xa *xa);
 /* Roll back the work of all branches.  ASSENT_OK also if a connection is lost, because the
  * database then does it by itself.  ASSENT_INVALID if no transaction is open, or the outcome of
- * its commit is not known. */
+ * its commit is not known.  ASSENT_CORRUPT if the program has committed a branch by itself.  A
+ * connection to MariaDB with unread results is shut down, because it accepts no rollback. */
 int assent_xa_rollback(struct assent_xa *xa);
 
 /* The branch whose connection was lost while it committed in one phase, so that only its
  * database knows the outcome.  NULL if there is none. */
 const char *assent_xa_lost(const struct assent_xa *xa);
 /* Give that branch a new connection to the same database, which assent_xa_commit() then asks.
- * ASSENT_INVALID if no branch is lost, or the new connection is of another kind. */
+ * ASSENT_INVALID if no branch is lost, or the new connection is of another kind or database. */
 int assent_xa_pq_replace(struct assent_xa *xa, struct pg_conn *conn);
 int assent_xa_mariadb_replace(struct assent_xa *xa, struct st_mysql *conn);
 

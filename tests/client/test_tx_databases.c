@@ -117,6 +117,25 @@ static void a_failed_statement_turns_all_back(void **state)
     assert_balances(1000, 1000);
 }
 
+/* With the writer in MariaDB, PostgreSQL is asked to prepare.  Alone, it is asked to commit in one phase. */
+static void a_commit_by_the_program_is_a_hazard(void **state)
+{
+    for (int i = 0; i < 2; i++) {
+        move_money();
+        (void)pq_number(own_pq(), "commit");
+        assert_int_equal(i == 0 ? tx_commit() : tx_rollback(), TX_HAZARD);
+        assert_balances(990 - 10 * i, 1000);
+    }
+    assert_int_equal(tx_close(), TX_OK);
+    a_switch_is_found_by_library_and_symbol(state);
+    begin();
+    (void)pq_number(own_pq(), "update account set balance = 8; commit");
+    assert_int_equal(tx_commit(), TX_HAZARD);
+    assert_non_null(strstr(assent_tx_detail(), "has committed the branch by itself"));
+    assert_int_equal(tx_begin(), TX_OK);
+    assert_int_equal(tx_rollback(), TX_OK);
+}
+
 static void the_next_open_ends_what_was_left(void **state)
 {
     (void)state;
@@ -288,6 +307,7 @@ int main(int argc, char **argv)
         CLAIM(two_databases_commit_together),
         CLAIM(one_writer_needs_no_decision),
         CLAIM(a_failed_statement_turns_all_back),
+        CLAIM(a_commit_by_the_program_is_a_hazard),
         CLAIM(the_next_open_ends_what_was_left),
         CLAIM(commit_and_recovery_work_behind_a_pooler),
         CLAIM(a_lost_connection_is_replaced),
