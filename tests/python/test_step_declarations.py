@@ -321,6 +321,32 @@ def test_a_deployment_that_reorders_a_type_gets_no_wrong_value(sqlite, monkeypat
         assent.testing.check_steps(lambda: step({side}), lambda: sqlite.run("select id from account"))
 
 
+@pytest.mark.parametrize("later_rate, report", [(2, ""), (3, "logged")])
+def test_a_field_that_is_computed_anew_for_a_callback_is_reported(sqlite, caplog, later_rate, report):
+    @dataclasses.dataclass
+    class Duty:
+        dollars: int
+        cents: int = 0
+
+        def __post_init__(self):
+            self.cents = self.dollars * rates[-1]
+
+    def release(connection, duties: list[Duty]):
+        connection.execute("delete from account")
+
+    def hold(connection, duties: list[Duty]):
+        connection.execute("insert into account values ('a', 0)")
+
+    def act():
+        rates.append(2)
+        step([Duty(100)])
+        rates.append(later_rate)
+
+    rates, step = [], assent.Steps(sqlite.connect).saga_step(compensate=release)(hold)
+    with stacks.expect_report(report, "has computed its field cents anew", caplog):
+        assent.testing.check_steps(act, lambda: sqlite.run("select id from account"))
+
+
 def test_two_types_may_have_the_same_name():
     values = [enum.Enum("Status", "pending paid").pending, enum.Enum("Status", "paid pending").paid]
     _values.check_names(values, _values.store_names(values)[_values.NAMES])

@@ -299,6 +299,7 @@ class Declaration:
                 try:
                     loaded[name] = _values.load(stored[name], self._find_type(callback, name))
                     _values.check_names(loaded[name], names)
+                    _values.check_restored(stored[name], loaded[name])
                 except _values.Mismatch as mismatch:
                     raise Error("INVALID", f"{callback.name} cannot take the stored {name}: {mismatch}") from mismatch
             elif parameter.default is EMPTY:

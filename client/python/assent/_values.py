@@ -136,6 +136,30 @@ def check_names(loaded: Any, names: collections.abc.Collection[str]) -> None:
                 raise Mismatch(f"{kind.__name__} has {name} in the place of {old}: restore the order of its members")
 
 
+def find_changed_field(stored: Any, restored: Any, name: str = "") -> str:
+    """Both are JSON.  Another release may have added fields or changed their types, which is no change."""
+    pairs: collections.abc.Iterable[tuple[Any, Any, str]] = ()
+    if isinstance(stored, dict) and isinstance(restored, dict):
+        pairs = ((stored[key], restored[key], key) for key in stored.keys() & restored.keys() - {UNSET})
+    elif isinstance(stored, list) and isinstance(restored, list):
+        pairs = ((one, other, name) for one, other in zip(stored, restored, strict=False) if isinstance(one, dict))
+    elif type(stored) is type(restored) and stored != restored:
+        return name
+    return next(filter(None, (find_changed_field(*pair) for pair in pairs)), "")
+
+
+def check_restored(stored: Any, loaded: Any) -> None:
+    """A validator or __post_init__ runs again for a callback, and may use what has changed since the step."""
+    if any(isinstance(part, set | frozenset) for _, part in walk_parts(loaded)):  # its order may differ
+        return
+    with contextlib.suppress(Mismatch):
+        if field := find_changed_field(stored, dump(loaded)):
+            warn_once(
+                f"a {type(loaded).__name__} has computed its field {field} anew, so a callback gets another value than "
+                "its step had: compute it before creating the object"
+            )
+
+
 def dump_model(value: Any) -> Any:
     data = json.loads(value.model_dump_json(by_alias=True, round_trip=True))
     unset = {
