@@ -12,6 +12,7 @@ import jakarta.jms.JMSContext;
 import jakarta.jms.MessageListener;
 import jakarta.jms.MessageProducer;
 import jakarta.jms.Session;
+import jakarta.transaction.RollbackException;
 import java.util.Arrays;
 import java.util.List;
 import java.util.UUID;
@@ -27,9 +28,10 @@ import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.jms.connection.JmsTransactionManager;
 import org.springframework.jms.core.JmsTemplate;
 import org.springframework.jms.listener.DefaultMessageListenerContainer;
+import org.springframework.jms.support.JmsUtils;
 import org.springframework.transaction.support.TransactionTemplate;
 
-/** JMS sessions that are part of no JTA transaction. */
+/** JMS sessions with local transactions, and local habits in a JTA transaction. */
 class JmsTest {
     private static final Logger LOG = Logger.getLogger("assent.jta");
     private static final List<String> WARNINGS = new CopyOnWriteArrayList<>();
@@ -112,6 +114,29 @@ class JmsTest {
         }
         assertTrue(WARNINGS.toString().contains("closed without commit()"), WARNINGS::toString);
         assertQueued("committed");
+    }
+
+    @Test
+    void aRefusedRollbackOfAnEnlistedSessionPreventsTheCommit() throws Exception {
+        AssentJta jta = context.getBean(AssentJta.class);
+        jta.begin();
+        jms.convertAndSend(queue, "withdrawn");
+        jms.execute(session -> {
+            JmsUtils.rollbackIfNecessary(session);
+            return null;
+        });
+        assertThrows(RollbackException.class, jta::commit);
+        assertQueued();
+    }
+
+    @Test
+    void aRequestThatWaitsForItsReplyInATransactionIsReported() throws Exception {
+        AssentJta jta = context.getBean(AssentJta.class);
+        jms.setReceiveTimeout(JmsTemplate.RECEIVE_TIMEOUT_NO_WAIT);
+        jta.begin();
+        jms.sendAndReceive(queue, session -> session.createTextMessage("quote"));
+        jta.rollback();
+        assertTrue(WARNINGS.toString().contains("waits for a JMS reply"), WARNINGS::toString);
     }
 
     @Test

@@ -15,6 +15,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
+import java.util.Map;
 import javax.transaction.xa.XAResource;
 import org.apache.activemq.artemis.jms.client.ActiveMQXAConnectionFactory;
 import org.junit.jupiter.api.Order;
@@ -28,6 +29,7 @@ class KillTest {
     @CsvSource({"'', false", "payments-production, true"})
     void moneyIsConserved(String namespace, boolean killLeader) throws Exception {
         AssentClient client = World.client(namespace);
+        World.CLIENT.post("/resource/bank-b/test", Map.of()); // without its guard table, MariaDB cannot prove a commit
         List<Integer> accounts = new ArrayList<>();
         for (int i = 0; i < Victim.STEPS.size(); i++) {
             accounts.add(World.openAccount(POSTGRESQL, MARIADB, World.h2()));

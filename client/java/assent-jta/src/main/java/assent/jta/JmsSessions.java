@@ -1,5 +1,6 @@
 package assent.jta;
 
+import assent.client.AssentException;
 import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.Jdbc;
 import jakarta.jms.Connection;
@@ -46,7 +47,7 @@ final class JmsSessions extends PooledXAConnection {
         local = new PooledConnection(provider) {
             @Override
             protected Session makeSession(PooledSessionKey key) throws JMSException {
-                return new Watch(key.isTransacted()).wrap(super.makeSession(key));
+                return new Watch(key.isTransacted() ? Kind.TRANSACTED : Kind.IMMEDIATE).wrap(super.makeSession(key));
             }
         };
         local.setMaxSessionsPerConnection(-1);
@@ -81,8 +82,8 @@ final class JmsSessions extends PooledXAConnection {
     /** The pool gives this mode to the sessions that it enlists, and to no others. */
     @Override
     protected Session makeSession(PooledSessionKey key) throws JMSException {
-        Session session = super.makeSession(key);
-        return key.getAckMode() == Session.CLIENT_ACKNOWLEDGE ? session : new Watch(false).wrap(session);
+        return new Watch(key.getAckMode() == Session.CLIENT_ACKNOWLEDGE ? Kind.ENLISTED : Kind.IMMEDIATE)
+                .wrap(super.makeSession(key));
     }
 
     @Override
@@ -94,15 +95,20 @@ final class JmsSessions extends PooledXAConnection {
         jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, reason);
     }
 
-    /** Observes a session that is part of no JTA transaction, with its producers and consumers. */
+    /** When the sends of a session take effect: with a JTA transaction, with its own, or at once. */
+    private enum Kind { ENLISTED, TRANSACTED, IMMEDIATE }
+
+    /** Observes a session, with its producers and consumers. */
     private final class Watch {
-        private final boolean isTransacted;
+        private final Kind kind;
+        /** The transaction in which it has created a temporary queue, or null. */
+        private Object requester;
         private boolean hasSent;
         /** Whether the latest rollback has dropped messages. The pool runs one before it closes the session. */
         private boolean hasDropped;
 
-        Watch(boolean isTransacted) {
-            this.isTransacted = isTransacted;
+        Watch(Kind kind) {
+            this.kind = kind;
         }
 
         @SuppressWarnings("unchecked")
@@ -112,15 +118,32 @@ final class JmsSessions extends PooledXAConnection {
                 if (method.getName().equals("equals")) {
                     return self == args[0];
                 }
-                noteCall(target instanceof Session, method.getName());
+                if (kind != Kind.ENLISTED) {
+                    noteCall(target instanceof Session, method.getName());
+                } else if (jta.isActive()) {
+                    noteEnlistedCall(method.getName());
+                }
                 Object result = Jdbc.forward(target, method, args);
                 return result instanceof MessageProducer || result instanceof MessageConsumer ? wrap(result) : result;
             });
         }
 
+        /** Spring's {@code JmsUtils} hides the broker's refusal of a rollback. */
+        private void noteEnlistedCall(String name) {
+            if (name.equals("rollback")) {
+                jta.markForRollback(new AssentException("CONFLICT", "rollback() was called on a JMS session, whose messages "
+                        + "only the entire transaction can withdraw", null));
+            } else if (name.equals("createTemporaryQueue")) {
+                requester = jta.getTransactionKey();
+            } else if (name.startsWith("receive") && jta.getTransactionKey().equals(requester)) {
+                warn("a transaction waits for a JMS reply, but its request is sent only when it commits. Call sendAndReceive() "
+                        + "outside the transaction");
+            }
+        }
+
         private void noteCall(boolean isOfSession, String name) {
             boolean sends = name.equals("send") || name.equals("publish");
-            if ((sends || name.startsWith("receive")) && !isTransacted && jta.isActive()) {
+            if ((sends || name.startsWith("receive")) && kind == Kind.IMMEDIATE && jta.isActive()) {
                 warn("a JMS session that precedes its transaction takes no part in it, so no rollback undoes what it sends or "
                         + "receives. Create the session in the transaction, and do not cache it");
             } else if (name.equals("commit") || name.equals("rollback")) {
@@ -129,7 +152,7 @@ final class JmsSessions extends PooledXAConnection {
             } else if (isOfSession && name.equals("close") && hasDropped) {
                 warn("a transacted JMS session outside JTA is closed without commit() or rollback(), which drops its messages");
             }
-            hasSent |= sends && isTransacted;
+            hasSent |= sends && kind == Kind.TRANSACTED;
         }
     }
 }
