@@ -139,53 +139,55 @@ static uint64_t hash_text(uint64_t hash, const char *text)
     return hash * UINT64_C(0x100000001b3);
 }
 
-static int find_row(MYSQL *conn, const char *sql, bool *found, struct assent_guard_result *result)
+static bool has_key(const char *definition, const char *column)
 {
-    MYSQL_RES *rows = NULL;
-    const int rc = run(conn, sql, &rows, result);
-    *found = rc == ASSENT_OK && mysql_num_rows(rows) > 0;
-    mysql_free_result(rows);
-    return rc;
+    for (const char *line = strchr(definition, '\n'); line != NULL; line = strchr(line + 1, '\n')) {
+        const char *start = line + strspn(line, "\n\t ");
+        const bool is_key = strncmp(start, "PRIMARY KEY ", 12) == 0 || strncmp(start, "UNIQUE KEY ", 11) == 0;
+        const char *columns = is_key ? strchr(start, '(') : NULL;
+        const char *found = columns != NULL ? strcasestr(columns, column) : NULL;
+        if (found != NULL && found < columns + strcspn(columns, "\n"))
+            return true;
+    }
+    return false;
 }
 
-/* Without a unique key every insert succeeds, so that each repetition would count as the first call.  So would
- * the repetition of a failed call if no rollback removed its row.  The tables that have passed are remembered
- * by a hash; one that is displaced is only checked again. */
+/* Without a unique key every insert succeeds, so that each repetition would count as the first call.  So
+ * would the repetition of a failed call if no rollback removed its row. */
+static const char *find_defect(const char *definition, const char *column)
+{
+    static const char *const engines[] = {"\n) ENGINE=MyISAM", "\n) ENGINE=Aria", "\n) ENGINE=MEMORY"};
+    for (size_t i = 0; i < sizeof engines / sizeof engines[0]; i++)
+        if (strstr(definition, engines[i]) != NULL)
+            return "has an engine without transactions: convert it to InnoDB";
+    return has_key(definition, column) ? NULL : "lacks its unique key, as after a copy: add it";
+}
+
+/* On MySQL, SHOW INDEX and information_schema would take the snapshot before the row is locked.  The tables
+ * that have passed are remembered by a hash; one that is displaced is only checked again. */
 static int check_table(MYSQL *conn, const char *table, const char *column, struct assent_guard_result *result)
 {
     static _Atomic uint64_t passed[KEYED_TABLES];
-    const char *dot = strchr(table, '.');
     const uint64_t hash = hash_text(
         hash_text(hash_text(hash_text(conn->port, conn->host), conn->unix_socket), conn->db), table);
-    char sql[ASSENT_GUARD_TABLE_MAX + 320];
-    bool found;
+    char sql[ASSENT_GUARD_TABLE_MAX + 32];
+    struct assent_guard_result trial = *result;
+    MYSQL_RES *rows = NULL;
     if (passed[hash % KEYED_TABLES] == hash)
         return ASSENT_OK;
-    snprintf(sql, sizeof sql, "show index from %s where Non_unique = 0 and Column_name = '%s'", table,
-             column);
-    int rc = find_row(conn, sql, &found, result);
-    if (rc == ASSENT_OK && !found) { /* a view shows no index */
-        snprintf(sql, sizeof sql, "select 1 from information_schema.views where table_name = '%s'",
-                 dot != NULL ? dot + 1 : table);
-        rc = find_row(conn, sql, &found, result);
-    }
-    if (rc != ASSENT_OK)
+    snprintf(sql, sizeof sql, "show create table %s", table);
+    const int rc = run(conn, sql, &rows, &trial);
+    if (rc != ASSENT_OK &&
+        trial.native != ER_TABLEACCESS_DENIED_ERROR) { /* a view needs a further privilege */
+        *result = trial;
         return rc;
-    if (!found) {
-        snprintf(result->detail, sizeof result->detail,
-                 "the table %s lacks its unique key, as after a copy: add it", table);
-        return ASSENT_CORRUPT;
     }
-    snprintf(sql, sizeof sql,
-             "select 1 from information_schema.tables join information_schema.engines using (engine) "
-             "where table_schema = coalesce(nullif('%.*s', ''), database()) and table_name = '%s' "
-             "and transactions = 'NO'",
-             dot != NULL ? (int)(dot - table) : 0, table, dot != NULL ? dot + 1 : table);
-    if ((rc = find_row(conn, sql, &found, result)) != ASSENT_OK)
-        return rc;
-    if (found) {
-        snprintf(result->detail, sizeof result->detail,
-                 "the table %s has an engine without transactions: convert it to InnoDB", table);
+    MYSQL_ROW row =
+        rc == ASSENT_OK && mysql_num_fields(rows) == 2 ? mysql_fetch_row(rows) : NULL; /* no view */
+    const char *defect = row != NULL ? find_defect(row[1], column) : NULL;
+    mysql_free_result(rows);
+    if (defect != NULL) {
+        snprintf(result->detail, sizeof result->detail, "the table %s %s", table, defect);
         return ASSENT_CORRUPT;
     }
     passed[hash % KEYED_TABLES] = hash;
@@ -490,31 +492,32 @@ int assent_guard_mariadb_branch(struct st_mysql *conn, const struct assent_guard
 /* Those that the work has left unread, as of a CALL, would prevent the commit and the rollback. */
 static int skip_results(MYSQL *conn, struct assent_guard_result *result)
 {
-    for (;;) {
+    for (bool has_read = true; has_read;) {
         if (conn->status == MYSQL_STATUS_GET_RESULT) {
             MYSQL_RES *rows = mysql_store_result(conn);
-            if (rows == NULL)
-                return assent_guard_mariadb_error(conn, result);
+            has_read = rows != NULL;
             mysql_free_result(rows);
-        }
-        if (!mysql_more_results(conn))
+        } else if (mysql_more_results(conn)) {
+            has_read = mysql_next_result(conn) == 0;
+        } else {
             return ASSENT_OK;
-        if (mysql_next_result(conn) != 0)
-            return assent_guard_mariadb_error(conn, result);
+        }
     }
+    if (mysql_errno(conn) != 0)
+        return assent_guard_mariadb_error(conn, result);
+    snprintf(result->detail, sizeof result->detail,
+             "the work has left results of a prepared statement unread");
+    return ASSENT_INVALID;
 }
 
-/* The transaction begins by turning autocommit off.  If a deadlock ends it and the work goes on, those
- * statements do not commit by themselves. */
+/* Autocommit is off during the transaction.  If a deadlock ends that and the work goes on, those statements
+ * do not commit by themselves. */
 static int execute_statement(void *db, const char *sql, struct assent_guard_result *result)
 {
     struct guard_mariadb *m = db;
-    if (strcmp(sql, GUARD_SQL_BEGIN) == 0) {
-        const int rc = run(m->conn, "set autocommit = 0", NULL, result);
-        m->suspends_autocommit = m->suspends_autocommit || rc == ASSENT_OK;
-        return rc;
-    }
-    const int rc = skip_results(m->conn, result);
+    const bool begins = strcmp(sql, GUARD_SQL_BEGIN) == 0;
+    const int rc = begins ? run(m->conn, "set autocommit = 0", NULL, result) : skip_results(m->conn, result);
+    m->suspends_autocommit |= begins && rc == ASSENT_OK;
     return rc == ASSENT_OK ? run(m->conn, sql, NULL, result) : rc;
 }
 

@@ -5,9 +5,9 @@
  * COMMIT of a failed transaction roll back and answer with the tag ROLLBACK.  So every tag is
  * compared.
  *
- * The setting assent.branch shows whether the program has ended the transaction.  Within it, the value is 1.
- * After a commit it is the branch's name, and after a rollback the earlier value.  Unlike a cursor or a
- * savepoint, a setting lets the program choose the isolation level. */
+ * The setting assent.branch shows whether the program has ended the transaction.  Within it, the value is 1,
+ * or empty after RESET ALL.  After a commit it is the branch's name, and after a rollback 0.  Unlike a cursor
+ * or a savepoint, a setting lets the program choose the isolation level. */
 #include <libpq-fe.h>
 
 #include <endian.h>
@@ -29,7 +29,8 @@
 /* How long the guard row of such a transaction is waited for. */
 #define OUTCOME_WAIT_MS 2000
 #define MARK            "pg_catalog.current_setting('assent.branch', true)"
-#define ENDED_EARLY     "the program has ended the branch's transaction by itself, or run RESET ALL"
+#define IS_INTACT       MARK " in ('1', '')"
+#define ENDED_EARLY     "the program has ended the branch's transaction by itself"
 
 static const struct {
     const char *sql, *tag;
@@ -63,11 +64,14 @@ static int run(struct xa_branch *b, const char *sql, int n, const char *const *v
 static int pq_start(struct xa_branch *b)
 {
     PGresult *answer;
-    char sql[PREPARED_BYTES_MAX + 96];
+    char sql[PREPARED_BYTES_MAX + 128];
     PGTransactionStatusType status = PQtransactionStatus(b->conn);
     if (status != PQTRANS_IDLE && status != PQTRANS_UNKNOWN)
         return refused(b, ASSENT_INVALID, "the connection has a transaction already");
-    snprintf(sql, sizeof sql, "begin; set assent.branch = '%s'; set local assent.branch = 1", b->name.gid);
+    snprintf(
+        sql, sizeof sql,
+        "begin; set assent.branch = 0; commit; begin; set assent.branch = '%s'; set local assent.branch = 1",
+        b->name.gid);
     int rc = run(b, sql, 0, NULL, &answer);
     PQclear(answer);
     return rc;
@@ -87,20 +91,20 @@ static int ended_if_serializable(struct xa_branch *b, const char *isolation, enu
 
 /* Columns: number of the transaction, null without writes; level of isolation; whether a guard row can be
  * written (a refused insert would cost the branch, so the rights are asked for before); what tells the
- * first one without a statement; the start of the server and of the transaction; the mark. */
+ * first one without a statement; the start of the server and of the transaction; whether it is intact. */
 static const char vote_sql[] =
     "select pg_current_xact_id_if_assigned()::text, current_setting('transaction_isolation'), "
     "coalesce(has_table_privilege(to_regclass($1), 'select') and has_table_privilege(to_regclass($1), "
     "'insert') and has_table_privilege(to_regclass($1), 'update'), false), "
     "'pg_catalog.pg_current_xact_id_if_assigned()'::regprocedure::oid, "
-    "concat(extract(epoch from pg_postmaster_start_time()), ' ', extract(epoch from now())), " MARK;
+    "concat(extract(epoch from pg_postmaster_start_time()), ' ', extract(epoch from now())), " IS_INTACT;
 
 static int vote_ask(struct xa_branch *b, enum xa_vote *vote)
 {
     PGresult *answer;
     const char *table = b->call.table[0] != '\0' ? b->call.table : NULL;
     int rc = run(b, vote_sql, 1, &table, &answer);
-    if (rc == ASSENT_OK && strcmp(PQgetvalue(answer, 0, 5), "1") != 0) {
+    if (rc == ASSENT_OK && PQgetvalue(answer, 0, 5)[0] != 't') {
         rc = refused(b, ASSENT_INVALID, ENDED_EARLY);
     } else if (rc == ASSENT_OK && PQgetisnull(answer, 0, 0)) {
         rc = ended_if_serializable(b, PQgetvalue(answer, 0, 1), vote);
@@ -206,15 +210,18 @@ static bool writes_row(const struct xa_branch *b, enum xa_act act)
 }
 
 /* The xid is new, so only a tombstone can be there before.  The text ends where the statement of the act
- * begins.  The state is the mark, so that the insert fails in any other transaction. */
+ * begins.  The insert fails in any other transaction, because its state is no number. */
 static int row_write(struct xa_branch *b, char *sql, size_t size)
 {
     char *xid = PQescapeLiteral(b->conn, b->call.gid, strlen(b->call.gid));
     char *branch = PQescapeLiteral(b->conn, b->call.branch, strlen(b->call.branch));
-    int n = xid == NULL || branch == NULL
-                ? -1
-                : snprintf(sql, size, GUARD_SQL_INSERT("%s", "%s", "%s", MARK "::int", "%llu") "; ",
-                           b->call.table, xid, branch, (unsigned long long)b->call.token);
+    int n =
+        xid == NULL || branch == NULL
+            ? -1
+            : snprintf(sql, size,
+                       GUARD_SQL_INSERT("%s", "%s", "%s",
+                                        "(case when " IS_INTACT " then '%d' else 'x' end)::int", "%llu") "; ",
+                       b->call.table, xid, branch, ASSENT_GUARD_TRIED, (unsigned long long)b->call.token);
     PQfreemem(xid);
     PQfreemem(branch);
     return n;
@@ -222,8 +229,8 @@ static int row_write(struct xa_branch *b, char *sql, size_t size)
 
 static int row_failed(struct xa_branch *b, int rc)
 {
-    b->kept.table = false; /* the next branch looks again */
-    if (strcmp(b->said.sqlstate, "22P02") == 0 || strcmp(b->said.sqlstate, "23502") == 0) /* no 1, or null */
+    b->kept.table = false;                      /* the next branch looks again */
+    if (strcmp(b->said.sqlstate, "22P02") == 0) /* not a number */
         return refused(b, ASSENT_INVALID, ENDED_EARLY);
     if (rc == ASSENT_EXISTS)
         return refused(b, ASSENT_TXN_DECIDED, "the branch has been given up by the cluster");
@@ -248,7 +255,7 @@ static int roll_back(struct xa_branch *b)
 
 static int pq_send(struct xa_branch *b, enum xa_act act)
 {
-    char sql[ASSENT_GUARD_TABLE_MAX + 4 * ASSENT_GUARD_ID_BYTES_MAX + PREPARED_BYTES_MAX + 224];
+    char sql[ASSENT_GUARD_TABLE_MAX + 4 * ASSENT_GUARD_ID_BYTES_MAX + PREPARED_BYTES_MAX + 288];
     int row = 0;
     memset(&b->said, 0, sizeof b->said);
     if (act == XA_ACT_ROLLBACK)

@@ -148,6 +148,29 @@ static void a_table_without_transactions_is_refused(void **state)
     mysql_close(conn);
 }
 
+/* Otherwise a compensation that waits for its action's row would miss what that action has written. */
+static void the_first_call_on_a_table_takes_no_snapshot(void **state)
+{
+    (void)state;
+    struct assent_guard_call call;
+    struct assent_guard_result result;
+    MYSQL *conn = connect_mariadb(), *other = connect_mariadb();
+    exec_mariadb(conn, "create table first_branch like " ASSENT_GUARD_BRANCH_TABLE);
+    exec_mariadb(conn, "create view viewed_branch as select * from first_branch");
+    for (int is_view = 0; is_view <= 1; is_view++) {
+        assert_int_equal(assent_guard_call_init(&call, "tcc", "first", "01", "try"), ASSENT_OK);
+        call.table = is_view ? "viewed_branch" : "first_branch";
+        exec_mariadb(conn, "begin");
+        assert_int_equal(assent_guard_mariadb_branch(conn, &call, &result), ASSENT_OK);
+        exec_mariadb(other, "update account set balance = balance + 1");
+        assert_int_equal(number_mariadb(conn, "select balance from account"),
+                         number_mariadb(other, "select balance from account"));
+        exec_mariadb(conn, "rollback");
+    }
+    mysql_close(conn);
+    mysql_close(other);
+}
+
 /* It leaves the results of a query unread. */
 static int run_statement(void *data, struct assent_guard_result *result)
 {
@@ -278,6 +301,7 @@ int main(int argc, char **argv)
                                        cmocka_unit_test(a_session_made_anew_is_not_trusted),
                                        cmocka_unit_test(a_copy_without_its_key_is_refused),
                                        cmocka_unit_test(a_table_without_transactions_is_refused),
+                                       cmocka_unit_test(the_first_call_on_a_table_takes_no_snapshot),
                                        cmocka_unit_test(the_status_of_the_transaction_comes_from_the_server),
                                        cmocka_unit_test(a_table_rebuilt_meanwhile_is_busy),
                                        cmocka_unit_test(the_session_keeps_its_lock_wait_timeout),

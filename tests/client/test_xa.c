@@ -655,7 +655,7 @@ static void a_transaction_that_the_program_has_ended_is_reported(void **state)
     for (size_t i = 0; i < 3 * (sizeof rows / sizeof rows[0]); i++) {
         if (i % 3 == 1) {
             move_money();
-            (void)pq_number(pg, "savepoint s; rollback to s");
+            (void)pq_number(pg, "savepoint s; rollback to s; reset all");
             assert_int_equal(assent_xa_commit(xa), ASSENT_OK);
             debited += 10, credited += 10;
         }
