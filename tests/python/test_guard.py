@@ -294,6 +294,16 @@ def test_a_table_without_transactions_is_refused(server, connection):
 
 
 @pytest.mark.parametrize("server", ["mariadb", "mysql"], indirect=True)
+def test_the_first_call_on_a_table_takes_no_snapshot(server, connection):
+    """Otherwise a compensation that waits for its action's row would miss what that action has written."""
+    server.run(f"create table first_{server.account} like assent_branch")
+    with assent.Guard(key=None, table=f"first_{server.account}").enter(connection, make_request("try", "x")):
+        server.run(f"update account set balance = 7 where id = '{server.account}'")
+        with connection.cursor() as cursor:
+            assert cursor.execute(f"select 1 from account where id = '{server.account}' and balance = 7") == 1
+
+
+@pytest.mark.parametrize("server", ["mariadb", "mysql"], indirect=True)
 def test_a_copy_of_the_table_without_its_key_is_refused(server, connection):
     server.run(f"create table copy_{server.account} as select * from assent_branch where false")
     guard = assent.Guard(key=None, table=f"copy_{server.account}")

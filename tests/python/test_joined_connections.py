@@ -7,6 +7,7 @@ import sqlalchemy as sa
 import stacks
 import test_propagation
 from sqlalchemy import orm
+from sqlalchemy.ext.asyncio import AsyncSession
 from stacks import Account
 from test_propagation import for_services
 
@@ -69,6 +70,34 @@ def read_beside_a_stream(engine, prefix):
         connection.execute(credit(last))
 
 
+def write_beside_a_stream(engine, prefix):
+    with orm.Session(engine) as session:
+        for name in session.scalars(select_ids(prefix).execution_options(yield_per=2)):
+            with orm.Session(engine) as writer, writer.begin():
+                writer.execute(credit(name))
+
+
+async def write_beside_an_asynchronous_stream(engine, prefix):
+    async with AsyncSession(engine) as session:
+        async for name in await session.stream_scalars(select_ids(prefix).execution_options(yield_per=2)):
+            async with engine.connect() as connection:
+                await connection.execute(select_ids(prefix))
+                connection.get_transaction()
+            async with AsyncSession(engine) as writer, writer.begin():
+                await writer.execute(credit(name))
+
+
+def read_in_turns(engine, prefix):
+    with engine.connect() as connection, orm.Session(engine) as writer:
+        connection.scalar(select_ids(prefix))
+        with orm.Session(connection) as session:
+            session.scalar(select_ids(prefix))
+        writer.scalar(select_ids(prefix))
+        connection.scalar(select_ids(prefix))
+        writer.execute(credit(prefix + "0"))
+        writer.commit()
+
+
 def write_beside_a_reader(engine, prefix):
     with orm.Session(engine) as reader:
         reader.scalar(select_ids(prefix))
@@ -78,11 +107,16 @@ def write_beside_a_reader(engine, prefix):
 
 @for_services("fastapi-psycopg", "fastapi-pymysql")
 @pytest.mark.parametrize("program", [fail_a_session_in_a_savepoint, roll_back_a_session_after_a_read, end_with_open_savepoints,
-                                     read_beside_a_stream, write_beside_a_reader])
+                                     read_beside_a_stream, write_beside_a_stream, read_in_turns, write_beside_a_reader])
 def test_the_rows_are_those_of_an_ordinary_request(caller, service, caplog, program):
     ordinary = run_request(caller, service, program, is_joined=False)
     with stacks.expect_report("", "left no write", caplog):
         assert run_request(caller, service, program) == ordinary != [100] * ROWS
+
+
+@for_services("fastapi-asyncpg", "fastapi-aiomysql")
+def test_an_asynchronous_stream_outlasts_other_sessions(caller, service):
+    assert run_request(caller, service, write_beside_an_asynchronous_stream) == [101] * ROWS
 
 
 @for_services("fastapi-psycopg")

@@ -10,7 +10,8 @@ import functools
 import sys
 from typing import Any
 
-from sqlalchemy import Connection, Engine
+from sqlalchemy import Connection, Engine, event
+from sqlalchemy.orm import Session, SessionTransaction
 
 from ._joined_sessions import RESUMES, Binding, find_binding
 from ._scope import REMEDY, current, warn_once, warn_or_refuse
@@ -30,6 +31,7 @@ class JoinedConnection(LazyConnection):
         self._binding, self._shared = binding, binding.connections[engine]
         self._session = CoreSession(engine)
         self._savepoints: list[Any] = []
+        self._resumed: object = None
         super().__init__(engine)
 
     def _can_join(self) -> bool:
@@ -123,9 +125,19 @@ class JoinedConnection(LazyConnection):
         return next((one for one in reversed(self._savepoints) if one.is_active), None)
 
     def get_transaction(self) -> Any:
+        return self._session.get_transaction() or super().get_transaction()
+
+    def resume_transaction(self) -> None:
         if RESUMES in self._session.info and not self._session.in_transaction() and not super().in_transaction():
             self.begin()
-        return self._session.get_transaction() or super().get_transaction()
+            self._resumed = self._session.get_transaction()
+
+    def pause_transaction(self) -> None:
+        """A session on this connection has ended.  If nothing has been written, other sessions may go on."""
+        is_resumed = self._resumed is not None and self._resumed is self._session.get_transaction()
+        if is_resumed and not self.in_nested_transaction() and self._binding.is_idle(self._session, self._shared):
+            self._session.commit()
+            self._session.info[RESUMES] = True
 
     def commit(self) -> None:
         self._release_savepoints()
@@ -144,6 +156,13 @@ class JoinedConnection(LazyConnection):
             self._session.close()
         finally:
             super().close()
+
+
+@event.listens_for(Session, "after_transaction_end")
+def pause_connection(session: Session, transaction: SessionTransaction) -> None:
+    if transaction.parent is None and isinstance(session.bind, JoinedConnection) and sys.exception() is None:
+        with contextlib.suppress(session.bind.dialect.loaded_dbapi.Error):  # a statement has failed
+            session.bind.pause_transaction()
 
 
 open_connection = Engine.connect

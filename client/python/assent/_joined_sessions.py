@@ -50,6 +50,20 @@ STILL_RUNNING = "a task is still running a statement at the end of a joined requ
 HOOKS = "a joined request commits after its response, and cannot run after_commit listeners: use the outbox or a step"
 
 
+def buffer_stream(connection: Connection) -> None:
+    """Read the rows that PyMySQL or aiomysql is streaming, which the next statement would discard."""
+    result: Any = None if connection.invalidated else getattr(connection.connection.driver_connection, "_result", None)
+    if not getattr(result, "unbuffered_active", False):
+        return
+    read, is_async = result._read_rowdata_packet_unbuffered, connection.dialect.is_async
+    rows = iter(list(iter((lambda: util.await_only(read())) if is_async else read, None)))
+
+    async def read_buffered() -> object:
+        return next(rows, None)
+
+    result._read_rowdata_packet_unbuffered = read_buffered if is_async else functools.partial(next, rows, None)
+
+
 class Turn(NamedTuple):
     """A session's use of a connection."""
 
@@ -77,14 +91,12 @@ class Binding:
         """Whether the session that has the connection can let another one run first."""
         if connection in busy or not (turns := self._turns.get(connection)):
             return False
-        result = None if connection.invalidated else getattr(connection.connection.driver_connection, "_result", None)
-        if getattr(result, "unbuffered_active", False):  # any statement would discard the rest of MySQL's stream
-            return False
         session, savepoint, caller, *_ = turns[-1]
         if connection.get_nested_transaction() is not savepoint or (
             connection.dialect.is_async and caller != identify_caller()
         ):
             return False
+        buffer_stream(connection)
         return (watch := find_watch(session.get_transaction())) is not None and not watch.has_written(connection)
 
     def is_free(self, connection: Connection) -> bool:

@@ -1,5 +1,6 @@
 """The guard rows of one call.  docs/reference/branch-identity.md specifies the steps; client/guard/ has them in C."""
 
+import re
 import secrets
 from typing import NamedTuple
 
@@ -47,12 +48,22 @@ DIVERTED = (
     "a trigger or rule on {} diverts its rows, which hides repetitions: remove it, and use declarative partitions"
 )
 UNLOGGED = "the table {} is unlogged, so a repetition after a crash of PostgreSQL runs again: make it logged"
-LACKS_TRANSACTIONS = (
-    "select 1 from information_schema.tables join information_schema.engines using (engine) "
-    "where table_schema = coalesce(nullif(?, ''), database()) and table_name = ? and transactions = 'NO'"
-)
+KEY = re.compile(r"(?:PRIMARY|UNIQUE) KEY .*\(.*\bxid\b", re.IGNORECASE)
+ENGINE_WITHOUT_TRANSACTIONS = re.compile(r"\n\) ENGINE=(?:MyISAM|Aria|MEMORY)")
+ER_TABLE_ACCESS_DENIED = 1142
 
 checked_tables: set[tuple[object, object, str]] = set()  # with their databases
+
+
+async def read_definition(database: Database, table: str) -> str:
+    """Empty for a view.  On MySQL, SHOW INDEX and information_schema would take the snapshot before the row's lock."""
+    try:
+        row = await database.execute(f"show create table {table}")
+    except Exception as error:
+        if error.args[:1] != (ER_TABLE_ACCESS_DENIED,):  # a view needs a further privilege
+            raise
+        return ""
+    return "" if row is None or len(row) != 2 else row[1].decode() if isinstance(row[1], bytes) else str(row[1])
 
 
 async def check_table(database: Database, table: str) -> None:
@@ -62,13 +73,11 @@ async def check_table(database: Database, table: str) -> None:
         sql = "select 1 from pg_catalog.pg_class where oid = to_regclass(cast(? as text)) and relpersistence = 'u'"
         if await database.execute(sql, table):
             warn_once(UNLOGGED.format(table))
-    else:  # without a key, the upsert always inserts, so that every repetition would count as the first call
-        has_key = await database.execute(f"show index from {table} where Non_unique = 0 and Column_name = 'xid'")
-        views = "select 1 from information_schema.views where table_name = ?"  # which show no index
-        if not has_key and not await database.execute(views, table.rpartition(".")[2]):
-            raise Error("CORRUPT", f"the table {table} lacks its primary key (xid, branch), as after a copy: add it")
-        if await database.execute(LACKS_TRANSACTIONS, *table.rpartition(".")[::2]):  # a failed call would keep its row
+    elif definition := await read_definition(database, table):
+        if ENGINE_WITHOUT_TRANSACTIONS.search(definition):  # a failed call would keep its row
             raise Error("CORRUPT", f"the table {table} has an engine without transactions: convert it to InnoDB")
+        if not KEY.search(definition):  # the upsert would always insert, so each repetition would be the first call
+            raise Error("CORRUPT", f"the table {table} lacks its primary key (xid, branch), as after a copy: add it")
     checked_tables.add(known)
 
 

@@ -112,8 +112,12 @@ class LazyConnection(Connection):
         """The constructor's placeholder must be gone before it calls the listeners of `engine_connect`."""
         super().__setattr__(name, None if name == "_dbapi_connection" and type(value) is object else value)
 
+    def resume_transaction(self) -> None:
+        """A session is about to join the transaction that `in_transaction()` reports."""
+
     def _get_required_transaction(self) -> Any:
         """A session on this connection must get the transaction that a subclass reports."""
+        self.resume_transaction()
         return self.get_transaction() or super()._get_required_transaction()
 
 
