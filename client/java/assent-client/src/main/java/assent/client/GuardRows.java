@@ -10,6 +10,7 @@ import java.sql.SQLFeatureNotSupportedException;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.regex.Pattern;
 import javax.sql.DataSource;
 
 /** The guard rows of one call, as docs/reference/branch-identity.md specifies them. */
@@ -41,6 +42,9 @@ final class GuardRows {
     private static final Set<String> PRODUCTS = Set.of("PostgreSQL", "MariaDB", "MySQL");
     /** The hashes of their URLs, which may contain a password. */
     private static final Set<Integer> CHECKED_DATABASES = ConcurrentHashMap.newKeySet();
+    private static final Pattern KEY = Pattern.compile("(?i)(?:PRIMARY|UNIQUE) KEY .*\\(.*\\bxid\\b");
+    private static final Pattern ENGINE_WITHOUT_TRANSACTIONS = Pattern.compile("\\n\\) ENGINE=(?:MyISAM|Aria|MEMORY)");
+    private static final int TABLE_ACCESS_DENIED = 1142;
 
     /** {@code found} is false if the row did not exist before this call. {@code next} was read with it, or is null. */
     private record Row(int state, long token, boolean found, Row next) {
@@ -292,7 +296,31 @@ final class GuardRows {
                 ? new Row(state, token, false, null) : select(key, "calls");
     }
 
+    /** Null for a view. On MySQL, SHOW INDEX and information_schema would take the snapshot before the row is locked. */
+    private String readDefinition() throws SQLException {
+        try {
+            return run(statement -> {
+                ResultSet row = statement.getResultSet();
+                return row.next() && row.getMetaData().getColumnCount() == 2 ? row.getString(2) : null;
+            }, "show create table assent_branch");
+        } catch (SQLException e) {
+            if (e.getErrorCode() != TABLE_ACCESS_DENIED) { // a view needs a further privilege
+                throw e;
+            }
+            return null;
+        }
+    }
+
     /** Without a key, MySQL's upsert always inserts, so that every repetition would count as the first call. */
+    private static void checkDefinition(String definition) throws SQLException {
+        if (definition != null && ENGINE_WITHOUT_TRANSACTIONS.matcher(definition).find()) {
+            throw new SQLException("the table assent_branch has an engine without transactions, so a failed call would keep its "
+                    + "row: convert it to InnoDB");
+        } else if (definition != null && !KEY.matcher(definition).find()) {
+            throw new SQLException("the table assent_branch lacks its primary key (xid, branch), as after a copy: add it");
+        }
+    }
+
     private void checkTable() throws SQLException {
         int database = Objects.hashCode(connection.getMetaData().getURL());
         if (CHECKED_DATABASES.contains(database)) {
@@ -303,13 +331,8 @@ final class GuardRows {
                 CallSites.warnOnce("the table assent_branch is unlogged, so a repetition after a crash of PostgreSQL runs again. "
                         + "Make it logged");
             }
-        } else if (!hasRow("show index from assent_branch where Non_unique = 0 and Column_name = 'xid'") // a view has none
-                && !hasRow("select 1 from information_schema.views where table_name = 'assent_branch'")) {
-            throw new SQLException("the table assent_branch lacks its primary key (xid, branch), as after a copy: add it");
-        } else if (hasRow("select 1 from information_schema.tables join information_schema.engines using (engine) where "
-                + "table_schema = database() and table_name = 'assent_branch' and transactions = 'NO'")) {
-            throw new SQLException("the table assent_branch has an engine without transactions, so a failed call would keep its "
-                    + "row: convert it to InnoDB");
+        } else {
+            checkDefinition(readDefinition());
         }
         CHECKED_DATABASES.add(database);
     }

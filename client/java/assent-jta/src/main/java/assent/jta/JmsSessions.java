@@ -143,7 +143,7 @@ final class JmsSessions extends PooledXAConnection {
 
         private void noteCall(boolean isOfSession, String name) {
             boolean sends = name.equals("send") || name.equals("publish");
-            if ((sends || name.startsWith("receive")) && kind == Kind.IMMEDIATE && jta.isActive()) {
+            if ((sends || name.startsWith("receive")) && jta.isActive()) {
                 warn("a JMS session that precedes its transaction takes no part in it, so no rollback undoes what it sends or "
                         + "receives. Create the session in the transaction, and do not cache it");
             } else if (name.equals("commit") || name.equals("rollback")) {
