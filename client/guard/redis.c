@@ -175,8 +175,6 @@ static int eval(redisContext *redis, const char *const parts[3], const char *con
                 char word[16], struct assent_guard_result *result)
 {
     static atomic_ulong calls;
-    if (redis->err != 0)
-        return lost(redis, ASSENT_UNREACHABLE, result);
     const size_t size = sizeof NUMBERED_SCRIPT + strlen(parts[0]) + strlen(parts[1]) + strlen(parts[2]);
     char *script = malloc(size), number[24];
     if (script == NULL)
@@ -188,10 +186,11 @@ static int eval(redisContext *redis, const char *const parts[3], const char *con
     for (size_t i = 0; i < ARGUMENTS_MAX && args[i] != NULL; i++)
         argv[argc++] = args[i];
     argv[argc++] = number;
-    redisReply *reply = redisCommandArgv(redis, argc, argv, NULL);
+    const bool was_lost = redis->err != 0;
+    redisReply *reply = was_lost ? NULL : redisCommandArgv(redis, argc, argv, NULL);
     free(script);
     if (reply == NULL)
-        return lost(redis, ASSENT_UNKNOWN_OUTCOME, result);
+        return lost(redis, was_lost ? ASSENT_UNREACHABLE : ASSENT_UNKNOWN_OUTCOME, result);
     const int rc = read_word(redis, reply, number, word, result);
     freeReplyObject(reply);
     return rc;

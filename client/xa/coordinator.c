@@ -35,6 +35,17 @@ static int ask(struct assent_client *client, struct assent_request *request, str
     return rc;
 }
 
+/* The query of one resource, or with NULL that of their list.  NULL: memory is missing. */
+static struct assent_request *create_query(const char *resource)
+{
+    struct assent_request *request = assent_request_query(resource != NULL ? "resource_kind" : "resources");
+    if (request == NULL || (resource != NULL ? assent_request_text(request, "resource", resource)
+                                             : assent_request_uint(request, "limit", 1)) == ASSENT_OK)
+        return request;
+    assent_request_close(request);
+    return NULL;
+}
+
 int assent_xa_coordinator_tag(struct assent_client *client, const char *resource, uint64_t *tag,
                               char detail[XA_DETAIL_BYTES])
 {
@@ -46,12 +57,7 @@ int assent_xa_coordinator_tag(struct assent_client *client, const char *resource
         snprintf(detail, XA_DETAIL_BYTES, "the cluster: %s", assent_error_sentence(found));
         return found;
     }
-    struct assent_request *request = assent_request_query(resource != NULL ? "resource_kind" : "resources");
-    if (request != NULL && resource != NULL)
-        (void)assent_request_text(request, "resource", resource);
-    else if (request != NULL)
-        (void)assent_request_uint(request, "limit", 1);
-    int rc = ask(client, request, &reply, detail);
+    int rc = ask(client, create_query(resource), &reply, detail);
     if (rc == ASSENT_OK) {
         const struct assent_value *v = assent_value_get(reply.data, "tag");
         struct assent_bytes text = assent_value_bytes(v);
@@ -77,10 +83,7 @@ int assent_xa_coordinator_describe(struct assent_client *client, const char *res
                                    struct xa_resource *out, char detail[XA_DETAIL_BYTES])
 {
     struct assent_reply reply;
-    struct assent_request *request = assent_request_query("resource_kind");
-    if (request != NULL)
-        (void)assent_request_text(request, "resource", resource);
-    const int rc = ask(client, request, &reply, detail);
+    const int rc = ask(client, create_query(resource), &reply, detail);
     memset(out, 0, sizeof *out);
     if (rc == ASSENT_OK) {
         copy_member(out->role, sizeof out->role, &reply, "user");

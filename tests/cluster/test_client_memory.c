@@ -273,7 +273,15 @@ static void leave(struct xa_branch *b)
     (void)b;
 }
 
-static const struct xa_driver driver = {.start = do_nothing,
+static unsigned long get_session(const struct xa_branch *b)
+{
+    (void)b;
+    return 1;
+}
+
+static const struct xa_driver driver = {.kinds = {"postgresql"},
+                                        .get_session = get_session,
+                                        .start = do_nothing,
                                         .vote = vote_wrote,
                                         .ready = accept_act,
                                         .send = accept_act,

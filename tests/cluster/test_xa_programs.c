@@ -43,14 +43,14 @@ int __wrap_assent_call(struct assent_client *client, const struct assent_request
 int __wrap_assent_call(struct assent_client *client, const struct assent_request *request,
                        uint32_t timeout_ms, struct assent_reply *reply)
 {
-    static int calls; /* the first asks for the tag, the second for the resource, the third begins */
+    static int calls; /* the first asks for the tag, two for the resources, the fourth begins */
     if (only_client) {
         only_client = false;
         *reply = (struct assent_reply){.code = ASSENT_FORBIDDEN, .detail = ""};
         return ASSENT_FORBIDDEN;
     }
     int rc = __real_assent_call(client, request, timeout_ms, reply);
-    if (++calls == 3)
+    if (++calls == 4)
         die_at(KNOWN);
     return rc;
 }
