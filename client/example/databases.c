@@ -13,7 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Both statements must have found their row.  A failed one makes the commit fail by itself. */
+/* Both statements must have found their row.  On MariaDB, a failed one would not prevent the commit. */
 static bool move_money(PGconn *pg, MYSQL *my, int amount)
 {
     char sql[128];
