@@ -25,6 +25,9 @@ def environment(cluster, postgresql, mariadb):
         register(admin, postgresql, mariadb)
         for database in postgresql, mariadb:
             until(lambda: enrol(admin, database), "the table is enrolled for AT")
+            # An application verifies an identified database, so its steps would change if that happened meanwhile.
+            admin.request("POST", f"resource/{database.name}/test", {})
+            until(lambda: admin.request("GET", f"resource/{database.name}/kind")["identity"], "the database is identified")
         admin.request("PUT", "identities/bank", {"grants": [{"namespace": NAMESPACE, "role": "client"}],
                                                  "tokenHash": hashlib.sha256(token.encode()).hexdigest()})
     for node in cluster.urls:
