@@ -175,6 +175,11 @@ static int result(const struct tally *t, enum tx_verdict verdict)
 
 /* ---- the end ---- */
 
+bool assent_tx_may_remain(int rc)
+{
+    return rc == XA_RETRY || (rc < XA_OK && rc != XAER_NOTA);
+}
+
 int assent_tx_finish(struct tx_branches *b, int rmid, XID *xid, enum tx_verdict verdict)
 {
     bool commit = verdict == TX_VERDICT_COMMIT;
@@ -182,7 +187,12 @@ int assent_tx_finish(struct tx_branches *b, int rmid, XID *xid, enum tx_verdict 
                     : sw(b, rmid)->xa_rollback_entry(xid, rmid, TMNOFLAGS);
     if (rc != XA_OK && (commit || (rc != XAER_NOTA && !rolled_back(rc))))
         (void)assent_tx_complain(b, rmid, commit ? "xa_commit" : "xa_rollback", rc);
-    if (rc >= XA_HEURMIX && rc <= XA_HEURHAZ)
+    /* Until the cluster has the outcome, the resource manager's record of it is the only one. */
+    const bool deviates = rc == XA_HEURMIX || rc == XA_HEURHAZ ||
+                          (commit ? rc == XA_HEURRB || rolled_back(rc) : rc == XA_HEURCOM);
+    if (deviates && !assent_tx_report(b->manager, xid, b->detail))
+        b->left = true;
+    else if (rc >= XA_HEURMIX && rc <= XA_HEURHAZ)
         (void)sw(b, rmid)->xa_forget_entry(xid, rmid, TMNOFLAGS);
     return rc;
 }
@@ -197,8 +207,10 @@ int assent_tx_branches_rollback(struct tx_branches *b)
             continue;
         if (b->stage[i] == TX_STAGE_WORK)
             (void)sw(b, i)->xa_end_entry(&xid, i, TMFAIL);
-        /* A lost connection rolls back by itself, and recovery finds what was prepared. */
-        count(&tally, TX_VERDICT_ROLLBACK, assent_tx_finish(b, i, &xid, TX_VERDICT_ROLLBACK));
+        const int rc = assent_tx_finish(b, i, &xid, TX_VERDICT_ROLLBACK);
+        count(&tally, TX_VERDICT_ROLLBACK, rc);
+        /* A lost connection rolls back by itself, unless its branch is prepared. */
+        b->left |= b->stage[i] == TX_STAGE_PREPARED && assent_tx_may_remain(rc);
         b->stage[i] = TX_STAGE_NONE;
     }
     return result(&tally, TX_VERDICT_ROLLBACK);
@@ -273,7 +285,7 @@ static bool follow_one(struct tx_branches *b, int rmid, int tries, struct tally 
         int rc = assent_tx_finish(b, rmid, &xid, TX_VERDICT_COMMIT);
         if (rc != XA_RETRY && rc != XAER_RMFAIL) {
             count(tally, TX_VERDICT_COMMIT, rc);
-            return rc >= XA_OK || rc == XAER_NOTA; /* after another error it may still be prepared */
+            return !assent_tx_may_remain(rc);
         }
     }
     tally->followed = true; /* recovery sees to it */

@@ -42,6 +42,8 @@ bool assent_tx_mend(struct tx_branches *b, int rmid);
 XID assent_tx_xid(const char *gtrid, int rmid);
 /* Say which call of a resource manager failed; returns `rc`. */
 int assent_tx_complain(struct tx_branches *b, int rmid, const char *call, int rc);
+/* Whether a prepared branch may still be so after this result of assent_tx_finish(). */
+bool assent_tx_may_remain(int rc);
 /* Call xa_commit or xa_rollback for a branch that is prepared. */
 int assent_tx_finish(struct tx_branches *b, int rmid, XID *xid, enum tx_verdict verdict);
 

@@ -1,7 +1,9 @@
 /* Decisions as workflows without steps. */
 #include "client/tx/decision.h"
 
+#include <ctype.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -13,6 +15,7 @@
 #define ASKS          3
 #define LIST_MS       3000 /* a program must start without the cluster, too */
 #define MARK_DIGITS   8    /* of the cluster's identity in a gtrid */
+#define LIST_BYTES    (ASSENT_TX_RESOURCES_MAX * (3 * TX_NAME_BYTES + 3) + 3)
 
 static const char *const names[] = {[TX_VERDICT_COMMIT] = "commit", [TX_VERDICT_ROLLBACK] = "rollback"};
 
@@ -53,12 +56,31 @@ static bool may_resolve(const struct tx_manager *m, const char *gtrid, char deta
     return false;
 }
 
+/* A JSON list of the resources' names.  They are percent-encoded, because they need not be UTF-8. */
+static void list_resources(const struct tx_manager *m, char json[LIST_BYTES])
+{
+    size_t n = (size_t)snprintf(json, LIST_BYTES, "[");
+    for (int i = 0; i < m->n; i++) {
+        n += (size_t)snprintf(json + n, LIST_BYTES - n, "%s\"", i > 0 ? "," : "");
+        for (const char *next = m->resources[i].name; *next != '\0'; next++) {
+            const int c = (unsigned char)*next;
+            const bool is_plain = c < 0x80 && (isalnum(c) || strchr("._-", c) != NULL);
+            n += (size_t)snprintf(json + n, LIST_BYTES - n, is_plain ? "%c" : "%%%02x", c);
+        }
+        json[n++] = '"';
+    }
+    snprintf(json + n, LIST_BYTES - n, "]");
+}
+
 enum tx_verdict assent_tx_decide(const struct tx_manager *m, const char *gtrid, enum tx_verdict wanted,
                                  char detail[TX_DETAIL_BYTES])
 {
     const struct assent_txn_options txn = {
         .xid = gtrid, .business_type = BUSINESS_TYPE, .business_key = m->app};
-    const struct assent_workflow decision = {.name = names[wanted]};
+    char resources[LIST_BYTES];
+    list_resources(m, resources);
+    const struct assent_workflow decision = {.name = names[wanted],
+                                             .data_json = wanted == TX_VERDICT_COMMIT ? resources : NULL};
     bool asked = false; /* the command may have run */
     for (int i = 0; i < ASKS; i++) {
         int rc = assent_workflow_prepare(m->client, &txn, &decision, NULL, NULL);
@@ -99,6 +121,58 @@ void assent_tx_forget(const struct tx_manager *m, const char *gtrid, enum tx_ver
     (void)assent_workflow_end(m->client, gtrid, verdict == TX_VERDICT_COMMIT, NULL, NULL);
 }
 
+/* The decision's workflow cannot have an outcome, so the report is a transaction of its own. */
+bool assent_tx_report(const struct tx_manager *m, const XID *branch, const char *detail)
+{
+    char xid[ASSENT_XID_BYTES_MAX + 1], begun[ASSENT_XID_BYTES_MAX + 1], reason[TX_DETAIL_BYTES];
+    snprintf(xid, sizeof xid, "%.*s:%.*s", (int)branch->gtrid_length, branch->data, (int)branch->bqual_length,
+             branch->data + branch->gtrid_length);
+    snprintf(reason, sizeof reason, "%s", detail);
+    for (char *c = reason; *c != '\0'; c++)
+        if (*c < ' ' || *c > '~')
+            *c = '?';
+    const struct assent_txn_options txn = {.xid = xid, .mode = "XA", .business_key = m->app};
+    if (assent_txn_begin(m->client, &txn, begun) != ASSENT_OK)
+        return false;
+    struct assent_request *request = assent_request_command("txn_rollback");
+    const bool is_recorded = request != NULL && assent_request_text(request, "xid", xid) == ASSENT_OK &&
+                             assent_request_text(request, "reason", reason) == ASSENT_OK &&
+                             assent_request_text(request, "outcome", "HEURISTIC") == ASSENT_OK &&
+                             assent_call(m->client, request, 0, NULL) == ASSENT_OK;
+    assent_request_close(request);
+    return is_recorded;
+}
+
+/* Whether each quoted name of the JSON list `wanted` occurs in `own`. */
+static bool includes_names(const char *own, const char *wanted)
+{
+    for (const char *start = strchr(wanted, '"'); start != NULL;) {
+        const char *end = strchr(start + 1, '"');
+        if (end == NULL || memmem(own, strlen(own), start, (size_t)(end - start) + 1) == NULL)
+            return false;
+        start = strchr(end + 1, '"');
+    }
+    return true;
+}
+
+/* Only then can this process see that no branch is left.  A decision of a library before 0.4 lists none. */
+static bool has_resources_of(const struct tx_manager *m, const char *gtrid)
+{
+    struct assent_request *request = assent_request_query("txn");
+    struct assent_reply reply;
+    char own[LIST_BYTES], *wanted = NULL;
+    if (request != NULL && assent_request_text(request, "xid", gtrid) == ASSENT_OK) {
+        if (assent_call(m->client, request, LIST_MS, &reply) == ASSENT_OK)
+            wanted = assent_value_json(assent_value_get(reply.data, "data"));
+        assent_reply_close(&reply);
+    }
+    assent_request_close(request);
+    list_resources(m, own);
+    const bool has_all = wanted != NULL && includes_names(own, wanted);
+    free(wanted);
+    return has_all;
+}
+
 /* One page is enough: what is left is found the next time. */
 bool assent_tx_decisions(const struct tx_manager *m, void (*found)(void *data, const char *gtrid), void *data)
 {
@@ -118,7 +192,8 @@ bool assent_tx_decisions(const struct tx_manager *m, void (*found)(void *data, c
         char gtrid[MAXGTRIDSIZE + 1];
         if (xid.size < sizeof gtrid) {
             snprintf(gtrid, sizeof gtrid, "%.*s", (int)xid.size, (const char *)xid.base);
-            found(data, gtrid);
+            if (has_resources_of(m, gtrid))
+                found(data, gtrid);
         }
     }
     assent_reply_close(&reply);

@@ -25,7 +25,10 @@ enum tx_verdict assent_tx_resolve(const struct tx_manager *m, const char *gtrid,
                                   char detail[TX_DETAIL_BYTES]);
 /* Every branch has followed: let the cluster remove the decision after its time. */
 void assent_tx_forget(const struct tx_manager *m, const char *gtrid, enum tx_verdict verdict);
-/* Call `found` for the decisions of this application that nobody has ended.  False: no answer. */
+/* Flag a branch that has ended against the decision, or may have.  False: the cluster has not recorded it. */
+bool assent_tx_report(const struct tx_manager *m, const XID *branch, const char *detail);
+/* Call `found` for the decisions of this application that nobody has ended, except those of a process with a
+ * resource that this one lacks.  False: no answer. */
 bool assent_tx_decisions(const struct tx_manager *m, void (*found)(void *data, const char *gtrid),
                          void *data);
 

@@ -91,7 +91,7 @@ static void resolve(struct tx_branches *b, const struct scan *before, struct sca
         enum tx_verdict verdict = assent_tx_resolve(b->manager, gtrid, b->detail);
         int rc =
             verdict != TX_VERDICT_UNKNOWN ? assent_tx_finish(b, now->rows[i].rmid, xid, verdict) : XA_RETRY;
-        b->left |= rc == XA_RETRY || rc == XAER_RMFAIL;
+        b->left |= assent_tx_may_remain(rc);
     }
 }
 
@@ -146,6 +146,7 @@ void assent_tx_recover(struct tx_branches *b)
         if (before->n > 0) {
             nanosleep(&(struct timespec){.tv_sec = PAUSE_S}, NULL);
             scan(b, now);
+            b->left |= !now->whole;
             resolve(b, before, now);
         }
         if (assent_tx_decisions(b->manager, keep, names))

@@ -368,6 +368,42 @@ static void the_next_begin_ends_what_was_left(void **state)
     assert_int_equal(pauses, 2);
 }
 
+static void the_next_begin_repeats_the_rollback_of_a_prepared_branch(void **state)
+{
+    (void)state;
+    fakes[0].rollback = XAER_RMFAIL;
+    fakes[1].prepare = XA_RBROLLBACK;
+    assert_int_equal(one_transaction(tx_commit), TX_ROLLBACK);
+    assert_int_equal(fakes[0].n, 1);
+    assert_int_equal(tx_begin(), TX_OK);
+    assert_int_equal(fakes[0].n, 0);
+}
+
+static void recovery_reports_a_heuristic_outcome_before_it_is_forgotten(void **state)
+{
+    static const struct {
+        int rc, reports;
+        bool commits, is_refused, is_forgotten;
+    } rows[] = {
+        {XA_HEURRB, 1, true, false, true},  {XA_HEURRB, 1, true, true, false},
+        {XA_HEURCOM, 0, true, false, true}, {XA_HEURCOM, 1, false, false, true},
+        {XA_HEURRB, 0, false, false, true}, {XA_HEURMIX, 1, false, false, true},
+        {XA_HEURHAZ, 1, true, false, true}, {XA_RBROLLBACK, 1, true, false, false},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        tx_fake_reset();
+        decide("assent-tx:shop:1", rows[i].commits);
+        tx_fake_leave(0, "assent-tx:shop:1");
+        fakes[0].commit = fakes[0].rollback = rows[i].rc;
+        tx_cluster.refuses_reports = rows[i].is_refused;
+        assert_int_equal(tx_open(), TX_OK);
+        assert_int_equal(tx_cluster.reports, rows[i].reports);
+        assert_int_equal(strstr(tx_log, "forget1") != NULL, rows[i].is_forgotten);
+        assert_int_equal(tx_close(), TX_OK);
+    }
+}
+
 /* Another process took a slow one for dead. */
 static void who_comes_second_follows_the_first(void **state)
 {
@@ -468,6 +504,8 @@ int main(void)
         CLAIM(what_cannot_be_ended_is_left_to_the_next_time),
         CLAIM(without_an_answer_the_branches_wait_for_recovery),
         CLAIM(the_next_begin_ends_what_was_left),
+        CLAIM(the_next_begin_repeats_the_rollback_of_a_prepared_branch),
+        CLAIM(recovery_reports_a_heuristic_outcome_before_it_is_forgotten),
         CLAIM(who_comes_second_follows_the_first),
         CLAIM(the_configuration_is_read),
         CLAIM(bad_configurations_are_named),

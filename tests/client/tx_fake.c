@@ -199,6 +199,13 @@ void assent_tx_forget(const struct tx_manager *m, const char *gtrid, enum tx_ver
             tx_cluster.decisions[i].ended = true;
 }
 
+bool assent_tx_report(const struct tx_manager *m, const XID *branch, const char *detail)
+{
+    (void)m, (void)branch, (void)detail;
+    tx_cluster.reports++;
+    return !tx_cluster.refuses_reports;
+}
+
 bool assent_tx_decisions(const struct tx_manager *m, void (*found)(void *data, const char *gtrid), void *data)
 {
     (void)m;

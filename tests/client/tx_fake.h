@@ -31,6 +31,8 @@ struct tx_fake_cluster {
     } decisions[8];
     int mute;      /* so many questions get no answer */
     bool mute_did; /* but the decision is taken */
+    int reports;   /* of heuristic outcomes */
+    bool refuses_reports;
 };
 extern struct tx_fake_cluster tx_cluster;
 

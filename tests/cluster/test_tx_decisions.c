@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -87,6 +88,44 @@ static void decisions_stay_until_they_are_forgotten(void **state)
                      TX_VERDICT_COMMIT);
 }
 
+static void only_a_process_with_all_resources_may_end_a_decision(void **state)
+{
+    struct tx_manager both = {.app = "sub",
+                              .client = manager.client,
+                              .n = 2,
+                              .resources = {{.name = "bank"}, {.name = "bank-\"\xff"}}};
+    struct tx_manager later = both;
+    (void)state;
+    assert_int_equal(assent_tx_decide(&both, "assent-tx:sub:1", TX_VERDICT_COMMIT, detail),
+                     TX_VERDICT_COMMIT);
+    later.resources[0] = both.resources[1];
+    later.resources[1] = (struct tx_resource){.name = "bank2"};
+    later.resources[2] = both.resources[0];
+    for (later.n = 1; later.n <= 3; later.n++) {
+        char all[NAMES_BYTES] = "";
+        assert_true(assent_tx_decisions(&later, add, all));
+        assert_string_equal(all, later.n == 3 ? "assent-tx:sub:1 " : "");
+        assert_int_equal(assent_tx_resolve(&both, "assent-tx:sub:1", detail), TX_VERDICT_COMMIT);
+    }
+}
+
+static void a_heuristic_outcome_is_flagged(void **state)
+{
+    const XID branch = {.gtrid_length = 16, .bqual_length = 2, .data = "assent-tx:shop:901"};
+    struct assent_request *request = assent_request_query("txn_list");
+    struct assent_reply reply;
+    (void)state;
+    for (int again = 0; again < 2; again++)
+        assert_true(assent_tx_report(&manager, &branch, "resource \xff: XA_HEURRB\n"));
+    assert_int_equal(assent_request_text(request, "outcome", "HEURISTIC"), ASSENT_OK);
+    assert_int_equal(assent_call(manager.client, request, 0, &reply), ASSENT_OK);
+    char *json = assent_value_json(reply.data);
+    assert_non_null(strstr(json, "\"assent-tx:shop:9:01\""));
+    free(json);
+    assent_reply_close(&reply);
+    assent_request_close(request);
+}
+
 static struct tx_manager open_manager(const struct cluster *cluster)
 {
     struct tx_manager m = {.app = "a-shop"};
@@ -127,6 +166,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(the_first_decision_holds),
                                        cmocka_unit_test(decisions_stay_until_they_are_forgotten),
+                                       cmocka_unit_test(only_a_process_with_all_resources_may_end_a_decision),
+                                       cmocka_unit_test(a_heuristic_outcome_is_flagged),
                                        cmocka_unit_test(another_cluster_is_not_asked_about_a_branch)};
     return cmocka_run_group_tests(tests, setup, teardown);
 }
