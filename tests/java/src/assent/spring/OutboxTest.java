@@ -50,6 +50,8 @@ import java.util.function.Consumer;
 import java.util.logging.Logger;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
+import org.hibernate.SessionFactory;
+import org.hibernate.cfg.Configuration;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -466,7 +468,7 @@ class OutboxTest {
 
     /** Both messages are held behind a parked row, so only their positions decide. */
     @ParameterizedTest
-    @CsvSource({"bank-a, jpa", "bank-b, jpa", "bank-a, jdbc", "bank-b, jdbc", "bank-b, jta"})
+    @CsvSource({"bank-a, jpa", "bank-b, jpa", "bank-a, jdbc", "bank-b, jdbc", "bank-b, jta", "bank-b, bean"})
     void aLockThatAHookTakesCountsForTheOrder(String resource, String kind) throws Exception {
         // With snapshot isolation, MariaDB would refuse the change of a row that has changed since the send.
         String database = resource.equals("bank-a") ? POSTGRESQL : MARIADB + "?transactionIsolation=READ-COMMITTED";
@@ -478,17 +480,18 @@ class OutboxTest {
             DataSource source = kind.equals("jta") ? context.getBean(DataSource.class) : World.plain(database);
             PlatformTransactionManager manager = switch (kind) {
                 case "jpa" -> new JpaTransactionManager(Transfers.createUnit(f -> f.setDataSource(source), Map.of()));
-                case "jdbc" -> new JdbcTransactionManager(source);
+                case "jdbc", "bean" -> new JdbcTransactionManager(source);
                 default -> context.getBean(PlatformTransactionManager.class);
             };
             Outbox outbox = new Outbox(CLIENT, resource, source);
+            boolean nests = kind.equals("bean") && declareBeans(outbox, manager);
             String parked = new TransactionTemplate(manager).execute(status -> outbox.send("topic://none", key, -1));
             Runnable change = manager instanceof JpaTransactionManager jpa
                     ? () -> SharedEntityManagerCreator.createSharedEntityManager(jpa.getEntityManagerFactory())
                             .find(Account.class, account).balance++
                     : () -> World.add(source, account, 1);
             commit(manager, () -> {
-                outbox.send(url, key, 2);
+                commit(nests ? new JdbcTransactionManager(World.plain(POSTGRESQL)) : manager, () -> outbox.send(url, key, 2));
                 beforeCommit(() -> {
                     CompletableFuture.runAsync(() -> commit(manager, () -> {
                         outbox.send(url, key, 1);
@@ -603,7 +606,7 @@ class OutboxTest {
 
     /** A JDBC manager shows its commit only to a listener, which it has as a bean. */
     @ParameterizedTest
-    @ValueSource(strings = {"jpa", "bean", "other"})
+    @ValueSource(strings = {"hibernate", "jpa", "bean", "other"})
     void aSendAfterTheCommitIsRefusedOrCommitted(String kind) throws Exception {
         DataSource source = new DelegatingDataSource(World.plain(POSTGRESQL)) {
             @Override
@@ -613,29 +616,63 @@ class OutboxTest {
                 return connection;
             }
         };
-        PlatformTransactionManager manager = !kind.equals("jpa") ? new JdbcTransactionManager(source)
-                : new JpaTransactionManager(Transfers.createUnit(f -> f.setDataSource(source), Map.of()));
+        PlatformTransactionManager manager = switch (kind) {
+            case "jpa" -> new JpaTransactionManager(Transfers.createUnit(f -> f.setDataSource(source), Map.of()));
+            case "hibernate" -> createHibernateManager(source);
+            default -> new JdbcTransactionManager(source);
+        };
         Outbox outbox = new Outbox(CLIENT, "bank-a", source);
-        try (GenericApplicationContext context = new GenericApplicationContext()) {
-            context.registerBean(Outbox.class, () -> outbox);
-            if (kind.equals("bean")) {
-                context.registerBean(PlatformTransactionManager.class, () -> manager);
-            }
-            context.refresh();
-        }
-        Runnable late = () -> commit(manager, () -> TransactionSynchronizationManager.registerSynchronization(
-                new TransactionSynchronization() {
-                    @Override
-                    public void afterCommit() {
-                        outbox.send(url, key, 1);
-                    }
-                }));
-        if (kind.equals("other") || kind.equals("bean") && SpringVersion.getVersion().startsWith("6.0.")) {
+        Runnable late = () -> commit(manager, () -> afterCommit(() -> outbox.send(url, key, 1)));
+        if (kind.equals("other") || kind.equals("bean") && !declareBeans(outbox, manager)) {
             late.run();
             assertDelivered(1);
         } else {
             assertThrows(IllegalTransactionStateException.class, late::run);
         }
+    }
+
+    private static PlatformTransactionManager createHibernateManager(DataSource source) throws ReflectiveOperationException {
+        String name = "org.springframework.orm." + (SpringVersion.getVersion().startsWith("6.") ? "hibernate5" : "jpa.hibernate");
+        Object builder = Class.forName(name + ".LocalSessionFactoryBuilder").getConstructor(DataSource.class).newInstance(source);
+        return (PlatformTransactionManager) Class.forName(name + ".HibernateTransactionManager")
+                .getConstructor(SessionFactory.class).newInstance(((Configuration) builder).buildSessionFactory());
+    }
+
+    /** Returns whether the manager now has the outbox's listener, which Spring 6.0 lacks. */
+    private static boolean declareBeans(Outbox outbox, PlatformTransactionManager manager) {
+        try (GenericApplicationContext context = new GenericApplicationContext()) {
+            context.registerBean(Outbox.class, () -> outbox);
+            context.registerBean(PlatformTransactionManager.class, () -> manager);
+            context.refresh();
+        }
+        return !SpringVersion.getVersion().startsWith("6.0.");
+    }
+
+    private static void afterCommit(Runnable work) {
+        TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+            @Override
+            public void afterCommit() {
+                work.run();
+            }
+        });
+    }
+
+    @Test
+    void aSendAfterTheCommitOfAnInnerManagerBelongsToTheEnclosingTransaction() throws Exception {
+        DataSource source = World.plain(MARIADB);
+        int account = World.openAccount(MARIADB);
+        PlatformTransactionManager manager = new JdbcTransactionManager(source);
+        Outbox outbox = new Outbox(CLIENT, "bank-b", source);
+        boolean hasListener = declareBeans(outbox, manager);
+        for (boolean commits : hasListener ? List.of(false, true) : List.of(true)) {
+            run(manager, TransactionDefinition.PROPAGATION_REQUIRED, commits, () -> {
+                World.add(source, account, 1);
+                commit(new JdbcTransactionManager(World.plain(POSTGRESQL)),
+                        () -> afterCommit(() -> outbox.send(url, key, commits ? 1 : -1)));
+            });
+        }
+        assertDelivered(1);
+        assertEquals(1, World.balance(MARIADB, account));
     }
 
     /** As a {@code @Transactional} method does that a transactional event listener calls. Spring 6.0 has no hook for it. */

@@ -199,7 +199,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
 
     /**
      * The messages of one transaction. Their last step must follow all its statements. JTA and Hibernate have a callback for
-     * that. Otherwise it is {@code beforeCompletion()}, which follows all listeners.
+     * that, and a JDBC manager may have a listener. Otherwise it is {@code beforeCompletion()}, which follows all listeners.
      */
     private final class Hooks implements TransactionSynchronization {
         private final OutboxWriter.Batch batch = writer.batch();
@@ -207,6 +207,8 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         private boolean isLate = HAS_LISTENERS && OutboxCommits.hasEnded(dataSource);
         private OutboxLocks locks;
         private boolean scheduled;
+        /** Whether the JDBC manager's listener stamps the rows. */
+        private boolean defersStamp;
         private boolean completing;
 
         boolean isOf(Outbox outbox) {
@@ -230,6 +232,9 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
                 scheduled = true;
             } else if (BootClasses.HAS_JPA) {
                 scheduled = OutboxEntityManagers.runBeforeCommit(dataSource, new BeforeCommit(this::runLastStep));
+            }
+            if (HAS_LISTENERS && !scheduled && !defersStamp && batch.needsStamp()) {
+                defersStamp = OutboxCommits.runBeforeCommit(dataSource, this::stampRows);
             }
         }
 
@@ -278,7 +283,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
             completing = true;
             LocalScope.find().checkMarker(doubts, "a transaction with a message");
             try {
-                if (!scheduled) {
+                if (!scheduled && !defersStamp) {
                     stampRows();
                 }
             } catch (RuntimeException e) {
@@ -302,7 +307,10 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         @Override
         public void afterCompletion(int status) {
             if (status == STATUS_COMMITTED && !completing && OpenManagers.findOwner(dataSource) == null) {
-                commitLateRows();
+                if (!(HAS_LISTENERS && OutboxCommits.isOpen(dataSource)) && commitLateRows()) {
+                    doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a message is sent after a commit, so "
+                            + "it commits separately, with whatever else is open on its connection. Send it before the commit");
+                }
             } else if (isLate) {
                 doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a method has failed after it joined a "
                         + "transaction that had ended, so its messages may be delivered. Give a listener REQUIRES_NEW");
@@ -310,18 +318,23 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
             batch.afterCompletion();
         }
 
-        /** The first send came during or after the commit. Without a listener, the second case cannot be refused. */
-        private void commitLateRows() {
+        /**
+         * The first send came during or after the commit. Without a listener, the second case cannot be refused. Returns whether
+         * it has committed.
+         */
+        private boolean commitLateRows() {
             if (TransactionSynchronizationManager.getResource(dataSource) instanceof ConnectionHolder holder
                     && holder.getConnectionHandle() instanceof SimpleConnectionHandle) {
                 try {
                     if (!holder.getConnection().getAutoCommit()) {
                         holder.getConnection().commit();
+                        return true;
                     }
                 } catch (SQLException e) {
                     LOG.log(Level.ERROR, "A message that was sent after its transaction's commit is lost", e);
                 }
             }
+            return false;
         }
     }
 

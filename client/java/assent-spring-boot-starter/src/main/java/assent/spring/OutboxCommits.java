@@ -1,5 +1,7 @@
 package assent.spring;
 
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Map;
 import java.util.WeakHashMap;
 import javax.sql.DataSource;
@@ -16,8 +18,13 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  */
 final class OutboxCommits implements TransactionExecutionListener {
     private static final TransactionSynchronization MARK = new TransactionSynchronization() { };
-    /** The connection holders of the thread's transactions that have ended. */
-    private static final ThreadLocal<Map<Object, Boolean>> ENDED = ThreadLocal.withInitial(WeakHashMap::new);
+    /** By connection holder, the thread's transactions. */
+    private static final ThreadLocal<Map<Object, State>> STATES = ThreadLocal.withInitial(WeakHashMap::new);
+
+    private static final class State {
+        final List<Runnable> lastSteps = new ArrayList<>();
+        boolean hasEnded;
+    }
 
     private final DataSourceTransactionManager manager;
 
@@ -38,12 +45,28 @@ final class OutboxCommits implements TransactionExecutionListener {
     }
 
     static boolean hasEnded(DataSource dataSource) {
-        return ENDED.get().containsKey(TransactionSynchronizationManager.getResource(dataSource));
+        State state = find(dataSource);
+        return state != null && state.hasEnded;
+    }
+
+    /** False also if its manager has no listener. The thread's synchronizations may be those of another manager within it. */
+    static boolean isOpen(DataSource dataSource) {
+        State state = find(dataSource);
+        return state != null && !state.hasEnded;
+    }
+
+    /** Runs the step just before the connection commits. False unless its transaction {@link #isOpen}. */
+    static boolean runBeforeCommit(DataSource dataSource, Runnable step) {
+        return isOpen(dataSource) && find(dataSource).lastSteps.add(step);
+    }
+
+    private static State find(Object dataSource) {
+        return STATES.get().get(TransactionSynchronizationManager.getResource(dataSource));
     }
 
     @Override
     public void beforeCommit(TransactionExecution transaction) {
-        markEnd(transaction, true);
+        markEnd(transaction).forEach(Runnable::run);
         if (transaction.isNewTransaction() && TransactionSynchronizationManager.isSynchronizationActive()) {
             TransactionSynchronizationManager.registerSynchronization(MARK);
         }
@@ -51,19 +74,27 @@ final class OutboxCommits implements TransactionExecutionListener {
 
     @Override
     public void beforeRollback(TransactionExecution transaction) {
-        markEnd(transaction, true);
+        markEnd(transaction);
     }
 
     /** The application may bind one holder for several transactions. */
     @Override
     public void afterBegin(TransactionExecution transaction, Throwable failure) {
-        markEnd(transaction, false);
+        Object holder = TransactionSynchronizationManager.getResource(manager.getResourceFactory());
+        if (transaction.isNewTransaction() && failure == null && holder != null) {
+            STATES.get().put(holder, new State());
+        }
     }
 
-    private void markEnd(TransactionExecution transaction, boolean hasEnded) {
-        Object holder = TransactionSynchronizationManager.getResource(manager.getResourceFactory());
-        if (transaction.isNewTransaction() && holder != null) {
-            ENDED.get().compute(holder, (key, old) -> hasEnded ? Boolean.TRUE : null);
+    /** Returns the steps that precede its commit. */
+    private List<Runnable> markEnd(TransactionExecution transaction) {
+        State state = transaction.isNewTransaction() ? find(manager.getResourceFactory()) : null;
+        if (state == null) {
+            return List.of();
         }
+        List<Runnable> steps = List.copyOf(state.lastSteps);
+        state.lastSteps.clear();
+        state.hasEnded = true;
+        return steps;
     }
 }

@@ -1,10 +1,12 @@
 package assent.spring;
 
 import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
 import jakarta.transaction.Synchronization;
 import javax.sql.DataSource;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.SimpleConnectionHandle;
+import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -18,12 +20,24 @@ final class OutboxEntityManagers {
     private static EntityManager find(DataSource source) {
         for (var resource : TransactionSynchronizationManager.getResourceMap().entrySet()) {
             if (resource.getValue() instanceof EntityManagerHolder holder && holder.isSynchronizedWithTransaction()
-                    && resource.getKey() instanceof EntityManagerFactoryInfo unit && unit.getDataSource() == source
-                    && !EntityManagers.isJta(unit) && holder.getEntityManager().isOpen()) {
+                    && isLocalUnit(resource.getKey(), source) && holder.getEntityManager().isOpen()) {
                 return holder.getEntityManager();
             }
         }
         return null;
+    }
+
+    /** {@code HibernateTransactionManager} has a plain {@code SessionFactory}, whose settings include its data source. */
+    private static boolean isLocalUnit(Object key, DataSource source) {
+        if (key instanceof EntityManagerFactoryInfo unit) {
+            return leadsTo(unit.getDataSource(), source) && !EntityManagers.isJta(unit);
+        }
+        return key instanceof EntityManagerFactory factory
+                && factory.getProperties().values().stream().anyMatch(value -> leadsTo(value, source));
+    }
+
+    private static boolean leadsTo(Object value, DataSource source) {
+        return (value instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : value) == source;
     }
 
     /** An entity manager that only accompanies a JDBC transaction has none of its own, and does not lend its connection. */
