@@ -30,7 +30,7 @@ public final class AssentJms {
             @Override
             public Connection createConnection(String user, String password) throws JMSException {
                 Connection connection = super.createConnection(user, password);
-                return intercept(connection, (self, method, args) -> {
+                return intercept(connection, connection.getClass().getInterfaces(), (self, method, args) -> {
                     Object result = Jdbc.forward(connection, method, args);
                     return result instanceof Session session && jta.isActive() ? leaveEndToManager(session) : result;
                 });
@@ -68,7 +68,7 @@ public final class AssentJms {
      * pool has closed it by then, and its own error would make the caller repeat committed work.
      */
     private static Session leaveEndToManager(Session session) {
-        return intercept(session, (self, method, args) -> {
+        return intercept(session, session.getClass().getInterfaces(), (self, method, args) -> {
             if (method.getName().equals("commit")) {
                 throw new TransactionInProgressException("only the transaction manager commits this session's work");
             }
@@ -77,8 +77,8 @@ public final class AssentJms {
     }
 
     @SuppressWarnings("unchecked")
-    private static <T> T intercept(T target, InvocationHandler handler) {
-        return (T) Proxy.newProxyInstance(target.getClass().getClassLoader(), target.getClass().getInterfaces(),
+    static <T> T intercept(T target, Class<?>[] types, InvocationHandler handler) {
+        return (T) Proxy.newProxyInstance(target.getClass().getClassLoader(), types,
                 (self, method, args) -> method.getName().equals("equals") ? self == args[0] : handler.invoke(self, method, args));
     }
 }

@@ -16,7 +16,6 @@ import jakarta.jms.TopicSession;
 import jakarta.jms.TopicSubscriber;
 import jakarta.jms.XASession;
 import jakarta.transaction.Status;
-import java.lang.reflect.Proxy;
 import java.util.List;
 import javax.transaction.xa.XAResource;
 import org.apache.geronimo.transaction.manager.WrapperNamedXAResource;
@@ -68,12 +67,10 @@ final class JmsSessions extends PooledXAConnection {
     }
 
     /** ActiveMQ Classic has none. */
-    private boolean probeLocalSessions() {
+    private boolean probeLocalSessions() throws JMSException {
         if (hasLocalSessions == null) {
             try (Session probe = getConnection().createSession(true, Session.SESSION_TRANSACTED)) {
                 hasLocalSessions = probe.getTransacted();
-            } catch (JMSException e) { // if the connection has failed, so will the next session
-                return false;
             }
         }
         return hasLocalSessions;
@@ -111,13 +108,9 @@ final class JmsSessions extends PooledXAConnection {
             this.kind = kind;
         }
 
-        @SuppressWarnings("unchecked")
         <T> T wrap(T target) {
             Class<?>[] types = INTERFACES.stream().filter(type -> type.isInstance(target)).toArray(Class<?>[]::new);
-            return (T) Proxy.newProxyInstance(Session.class.getClassLoader(), types, (self, method, args) -> {
-                if (method.getName().equals("equals")) {
-                    return self == args[0];
-                }
+            return AssentJms.intercept(target, types, (self, method, args) -> {
                 if (kind != Kind.ENLISTED) {
                     noteCall(target instanceof Session, method.getName());
                 } else if (jta.isActive()) {
