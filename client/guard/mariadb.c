@@ -139,14 +139,27 @@ static uint64_t hash_text(uint64_t hash, const char *text)
     return hash * UINT64_C(0x100000001b3);
 }
 
+/* `columns` is the rest of a line that defines a key. */
+static bool has_column(const char *columns, const char *name)
+{
+    for (const char *c = columns; *c != '\0' && *c != '\n'; c++) {
+        const size_t size = strcspn(c, "`\"(), \n");
+        if (size == strlen(name) && strncasecmp(c, name, size) == 0)
+            return true;
+        c += size > 0 ? size - 1 : 0;
+    }
+    return false;
+}
+
+/* A column that differs between repetitions, as partitioning by time demands, makes a key useless. */
 static bool has_key(const char *definition, const char *column)
 {
     for (const char *line = strchr(definition, '\n'); line != NULL; line = strchr(line + 1, '\n')) {
         const char *start = line + strspn(line, "\n\t ");
         const bool is_key = strncmp(start, "PRIMARY KEY ", 12) == 0 || strncmp(start, "UNIQUE KEY ", 11) == 0;
         const char *columns = is_key ? strchr(start, '(') : NULL;
-        const char *found = columns != NULL ? strcasestr(columns, column) : NULL;
-        if (found != NULL && found < columns + strcspn(columns, "\n"))
+        if (columns != NULL && has_column(columns, column) && !has_column(columns, "id") &&
+            !has_column(columns, "create_time") && !has_column(columns, "update_time"))
             return true;
     }
     return false;
@@ -156,26 +169,30 @@ static bool has_key(const char *definition, const char *column)
  * would the repetition of a failed call if no rollback removed its row. */
 static const char *find_defect(const char *definition, const char *column)
 {
-    static const char *const engines[] = {"\n) ENGINE=MyISAM", "\n) ENGINE=Aria", "\n) ENGINE=MEMORY"};
+    static const char *const engines[] = {"\n) ENGINE=MyISAM", "\n) ENGINE=MRG_", "\n) ENGINE=Aria",
+                                          "\n) ENGINE=MEMORY", "\n) ENGINE=BLACKHOLE"};
     for (size_t i = 0; i < sizeof engines / sizeof engines[0]; i++)
         if (strstr(definition, engines[i]) != NULL)
             return "has an engine without transactions: convert it to InnoDB";
-    return has_key(definition, column) ? NULL : "lacks its unique key, as after a copy: add it";
+    return has_key(definition, column)
+               ? NULL
+               : "lacks its unique key, as after a copy or partitioning by time: add it";
 }
 
 /* On MySQL, SHOW INDEX and information_schema would take the snapshot before the row is locked.  The tables
- * that have passed are remembered by a hash; one that is displaced is only checked again. */
+ * that have passed are remembered by a hash; one that is displaced is only checked again.  Some SQL modes hide
+ * the engine. */
 static int check_table(MYSQL *conn, const char *table, const char *column, struct assent_guard_result *result)
 {
     static _Atomic uint64_t passed[KEYED_TABLES];
     const uint64_t hash = hash_text(
         hash_text(hash_text(hash_text(conn->port, conn->host), conn->unix_socket), conn->db), table);
-    char sql[ASSENT_GUARD_TABLE_MAX + 32];
+    char sql[ASSENT_GUARD_TABLE_MAX + 64];
     struct assent_guard_result trial = *result;
     MYSQL_RES *rows = NULL;
     if (passed[hash % KEYED_TABLES] == hash)
         return ASSENT_OK;
-    snprintf(sql, sizeof sql, "show create table %s", table);
+    snprintf(sql, sizeof sql, "/*M! set statement sql_mode = 0 for */ show create table %s", table);
     const int rc = run(conn, sql, &rows, &trial);
     if (rc != ASSENT_OK &&
         trial.native != ER_TABLEACCESS_DENIED_ERROR) { /* a view needs a further privilege */

@@ -112,6 +112,9 @@ static void a_copy_without_its_key_is_refused(void **state)
                  "create table copied_branch as select * from " ASSENT_GUARD_BRANCH_TABLE " where false");
     exec_mariadb(conn,
                  "create table copied_barrier as select * from " ASSENT_GUARD_BARRIER_TABLE " where false");
+    exec_mariadb(conn,
+                 "alter table copied_branch add txid int unique, add unique key (xid, branch, create_time)");
+    exec_mariadb(conn, "alter table copied_barrier add primary key (id, gid)");
     for (int has_keys = 0; has_keys <= 1; has_keys++) {
         const int expected = has_keys ? ASSENT_OK : ASSENT_CORRUPT;
         assert_int_equal(assent_guard_call_init(&call, "tcc", "copied", "01", "try"), ASSENT_OK);
@@ -138,6 +141,7 @@ static void a_table_without_transactions_is_refused(void **state)
                  "create table myisam_branch (xid varchar(64), branch varchar(64), state int, token bigint, "
                  "calls int default 1, primary key (xid, branch)) engine = MyISAM");
     assert_int_equal(assent_guard_call_init(&call, "tcc", "myisam", "01", "try"), ASSENT_OK);
+    exec_mariadb(conn, "/*M! set sql_mode = 'NO_TABLE_OPTIONS' */");
     for (int has_schema = 0; has_schema <= 1; has_schema++) {
         call.table = has_schema ? "guard.myisam_branch" : "myisam_branch";
         exec_mariadb(conn, "begin");

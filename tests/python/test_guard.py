@@ -288,6 +288,7 @@ def test_a_transaction_that_the_driver_has_not_noticed_is_refused(server, connec
 def test_a_table_without_transactions_is_refused(server, connection):
     server.run(f"create table myisam_{server.account} (xid char(9) primary key) engine = MyISAM")
     guard = assent.Guard(key=None, table=f"myisam_{server.account}")
+    servers.execute(connection, "/*M! set sql_mode = 'NO_TABLE_OPTIONS' */")
     with pytest.raises(assent.Error, match="an engine without transactions"), guard.enter(connection, make_request("try", "x")):
         pass
     server.run(f"drop table myisam_{server.account}")
@@ -307,8 +308,10 @@ def test_the_first_call_on_a_table_takes_no_snapshot(server, connection):
 def test_a_copy_of_the_table_without_its_key_is_refused(server, connection):
     server.run(f"create table copy_{server.account} as select * from assent_branch where false")
     guard = assent.Guard(key=None, table=f"copy_{server.account}")
-    with pytest.raises(assent.Error, match="lacks its primary key"), guard.enter(connection, make_request("try", "x")):
-        pass
+    for change in "add txid int", "add unique key xid (txid)", "add unique key (xid, branch, create_time)":
+        server.run(f"alter table copy_{server.account} {change}")
+        with pytest.raises(assent.Error, match="lacks its primary key"), guard.enter(connection, make_request("try", "x")):
+            pass
     server.run(f"alter table copy_{server.account} add primary key (xid, branch)")
     assert get_status(guard, connection, make_request("try", "x")) == 200
     server.run(f"create view view_{server.account} as select * from copy_{server.account}")

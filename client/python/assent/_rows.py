@@ -7,6 +7,7 @@ from typing import NamedTuple
 from ._call import Call, make_scoped_key, parse_begin_token
 from ._database import Database
 from ._errors import Error
+from ._foreign import read_error_code
 from ._postgresql import PostgreSql
 from ._scope import warn_once
 
@@ -48,8 +49,10 @@ DIVERTED = (
     "a trigger or rule on {} diverts its rows, which hides repetitions: remove it, and use declarative partitions"
 )
 UNLOGGED = "the table {} is unlogged, so a repetition after a crash of PostgreSQL runs again: make it logged"
-KEY = re.compile(r"(?:PRIMARY|UNIQUE) KEY .*\(.*\bxid\b", re.IGNORECASE)
-ENGINE_WITHOUT_TRANSACTIONS = re.compile(r"\n\) ENGINE=(?:MyISAM|Aria|MEMORY)")
+# A column that differs between repetitions, as partitioning by time demands, makes a key useless.
+KEY = re.compile(r"(?:PRIMARY|UNIQUE) KEY [^(\n]*\((?!.*\b(?:id|(?:cre|upd)ate_time)\b).*\bxid\b", re.IGNORECASE)
+NO_KEY = "the table {} lacks its primary key (xid, branch), as after a copy or partitioning by time: add it"
+ENGINE_WITHOUT_TRANSACTIONS = re.compile(r"\n\) ENGINE=(?:MyISAM|MRG_|Aria|MEMORY|BLACKHOLE)")
 ER_TABLE_ACCESS_DENIED = 1142
 
 checked_tables: set[tuple[object, object, str]] = set()  # with their databases
@@ -57,10 +60,10 @@ checked_tables: set[tuple[object, object, str]] = set()  # with their databases
 
 async def read_definition(database: Database, table: str) -> str:
     """Empty for a view.  On MySQL, SHOW INDEX and information_schema would take the snapshot before the row's lock."""
-    try:
-        row = await database.execute(f"show create table {table}")
+    try:  # some SQL modes hide the engine
+        row = await database.execute(f"/*M! set statement sql_mode = 0 for */ show create table {table}")
     except Exception as error:
-        if error.args[:1] != (ER_TABLE_ACCESS_DENIED,):  # a view needs a further privilege
+        if read_error_code(error) != ER_TABLE_ACCESS_DENIED:  # a view needs a further privilege
             raise
         return ""
     return "" if row is None or len(row) != 2 else row[1].decode() if isinstance(row[1], bytes) else str(row[1])
@@ -77,7 +80,7 @@ async def check_table(database: Database, table: str) -> None:
         if ENGINE_WITHOUT_TRANSACTIONS.search(definition):  # a failed call would keep its row
             raise Error("CORRUPT", f"the table {table} has an engine without transactions: convert it to InnoDB")
         if not KEY.search(definition):  # the upsert would always insert, so each repetition would be the first call
-            raise Error("CORRUPT", f"the table {table} lacks its primary key (xid, branch), as after a copy: add it")
+            raise Error("CORRUPT", NO_KEY.format(table))
     checked_tables.add(known)
 
 

@@ -215,6 +215,7 @@ class GuardTest {
             statement.execute("create or replace database myisam");
             connection.setCatalog("myisam");
             statement.execute("create table assent_branch (xid char(9) primary key) engine = Aria");
+            statement.execute("set sql_mode = 'NO_TABLE_OPTIONS'");
             Guard guard = Guard.unsigned(new SingleConnectionDataSource(connection, true));
             assertTrue(assertThrows(SQLException.class, () -> guard.consumeMessage("credits", name -> "aria", NOTHING))
                     .getMessage().contains("an engine without transactions"));
@@ -229,6 +230,7 @@ class GuardTest {
                 Statement statement = connection.createStatement()) { // each URL is checked once
             Guard guard = Guard.unsigned(new SingleConnectionDataSource(connection, true));
             statement.execute("create temporary table assent_branch as select * from assent_branch where false");
+            statement.execute("alter table assent_branch add unique key (xid, branch, create_time)");
             assertTrue(assertThrows(SQLException.class, () -> guard.consumeMessage("credits", name -> "copied", NOTHING))
                     .getMessage().contains("lacks its primary key"));
             statement.execute("alter table assent_branch add primary key (xid, branch)");

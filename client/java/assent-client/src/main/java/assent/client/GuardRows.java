@@ -42,8 +42,11 @@ final class GuardRows {
     private static final Set<String> PRODUCTS = Set.of("PostgreSQL", "MariaDB", "MySQL");
     /** The hashes of their URLs, which may contain a password. */
     private static final Set<Integer> CHECKED_DATABASES = ConcurrentHashMap.newKeySet();
-    private static final Pattern KEY = Pattern.compile("(?i)(?:PRIMARY|UNIQUE) KEY .*\\(.*\\bxid\\b");
-    private static final Pattern ENGINE_WITHOUT_TRANSACTIONS = Pattern.compile("\\n\\) ENGINE=(?:MyISAM|Aria|MEMORY)");
+    /** A column that differs between repetitions, as partitioning by time demands, makes a key useless. */
+    private static final Pattern KEY =
+            Pattern.compile("(?i)(?:PRIMARY|UNIQUE) KEY [^(\\n]*\\((?!.*\\b(?:id|(?:cre|upd)ate_time)\\b).*\\bxid\\b");
+    private static final Pattern ENGINE_WITHOUT_TRANSACTIONS =
+            Pattern.compile("\\n\\) ENGINE=(?:MyISAM|MRG_|Aria|MEMORY|BLACKHOLE)");
     private static final int TABLE_ACCESS_DENIED = 1142;
 
     /** {@code found} is false if the row did not exist before this call. {@code next} was read with it, or is null. */
@@ -302,7 +305,7 @@ final class GuardRows {
             return run(statement -> {
                 ResultSet row = statement.getResultSet();
                 return row.next() && row.getMetaData().getColumnCount() == 2 ? row.getString(2) : null;
-            }, "show create table assent_branch");
+            }, "/*M! set statement sql_mode = 0 for */ show create table assent_branch"); // some modes hide the engine
         } catch (SQLException e) {
             if (e.getErrorCode() != TABLE_ACCESS_DENIED) { // a view needs a further privilege
                 throw e;
@@ -317,7 +320,8 @@ final class GuardRows {
             throw new SQLException("the table assent_branch has an engine without transactions, so a failed call would keep its "
                     + "row: convert it to InnoDB");
         } else if (definition != null && !KEY.matcher(definition).find()) {
-            throw new SQLException("the table assent_branch lacks its primary key (xid, branch), as after a copy: add it");
+            throw new SQLException("the table assent_branch lacks its primary key (xid, branch), as after a copy or "
+                    + "partitioning by time: add it");
         }
     }
 
