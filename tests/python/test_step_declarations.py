@@ -42,6 +42,7 @@ from assent._blocking import run
 from assent._step_checks import Trial
 
 ENGINE = sqlalchemy.create_engine("sqlite://")
+FARE = 1
 
 
 def undo(session):
@@ -633,6 +634,42 @@ def test_a_callback_that_reads_a_thread_local_is_logged(sqlite, caplog, kind, va
     engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
     with stacks.expect_report(report, "reads a threading.local", caplog):
         run(Trial().run(assent.Steps(engine).saga_step(compensate=change)(change)))
+
+
+@pytest.mark.parametrize("way, report", [
+    ("loop", "reads zone,"), ("method", "reads self.zone,"), ("global", "reads FARE,"), ("counter", ""), ("late", "")])
+def test_a_callback_that_reads_a_changing_value_is_logged(sqlite, caplog, monkeypatch, way, report):
+    class Desk:
+        zone = None
+
+        def change(self, session):
+            self.calls = getattr(self, "calls", 0) + 1
+            session.execute(sqlalchemy.text(f"update account set balance = {len(self.zone) + FARE}"))
+
+    def change(session):
+        session.execute(sqlalchemy.text(f"update account set balance = {len(zone)}"))
+
+    sqlite.run("insert into account values ('a', 0)")
+    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
+    desk, zone = Desk(), "a"
+    function = change if way == "loop" else desk.change
+    step = assent.Steps(engine).saga_step(compensate=function)(function)
+    zone = desk.zone = "b"
+    with stacks.expect_report(report and "logged", report or "changes while", caplog):
+        for _ in range(1 if way == "late" else 2):
+            run(Trial().run(step))
+            desk.zone = "c" if way == "method" else "b"
+            monkeypatch.setitem(globals(), "FARE", 2 if way == "global" else 1)
+
+
+def test_a_text_with_its_own_form_is_logged(caplog):
+    class Plate(str):
+        def __str__(self):
+            return self.upper()
+
+    for text, report in ("A", ""), ("a", "logged"):
+        with stacks.expect_report(report, "without its own text", caplog):
+            assert _values.store(Plate(text), [str]) == text
 
 
 def test_a_saga_that_outlives_the_rollback_of_its_block_is_logged(assent_client, caplog):

@@ -649,3 +649,11 @@ def test_a_connection_to_another_server_than_the_registered_one(client, resource
             tx.join(f"other-{other.name}", connection)
             execute(connection, bank.sql(-25))
         bank.check(25)
+
+
+def test_a_pipeline_that_outlasts_the_block_is_named(assent_client, bank):
+    with contextlib.ExitStack() as stack, pytest.raises(assent.Error, match="a pipeline at postgresql"):
+        with assent_client.transaction() as tx:
+            bank.transfer(tx)
+            stack.enter_context(bank.connections[0].pipeline())
+    bank.check(100, 100)

@@ -12,6 +12,7 @@ import threading
 import types
 import typing
 from collections.abc import Callable, Collection, Container, Mapping, Sequence
+from decimal import Decimal
 from typing import Any
 
 from . import _values
@@ -137,6 +138,29 @@ class Function:
         names = (one.argval for one in stores if "FAST" in one.opname or "DEREF" in one.opname)
         return {name[0] if isinstance(name, tuple) else name for name in names} & self.parameters.keys()
 
+    @functools.cached_property
+    def _read_names(self) -> dict[str, set[str]]:
+        """By kind of instruction, the names that its code loads and never stores."""
+        code = getattr(self._inner, "__code__", None)
+        used = {(one.opname, str(one.argval)) for one in dis.get_instructions(code)} if code else set()
+        return {
+            kind: {name for op, name in used if op == f"LOAD_{kind}" and (f"STORE_{kind}", name) not in used}
+            for kind in ("GLOBAL", "DEREF", "ATTR")
+        }
+
+    def read_inputs(self) -> dict[str, object]:
+        """The texts and numbers that it reads from global and enclosing variables, and from its object."""
+        inner, names = typing.cast(Any, self._inner), self._read_names
+        values = {name: inner.__globals__.get(name) for name in names["GLOBAL"]}
+        for name, cell in (
+            zip(inner.__code__.co_freevars, inner.__closure__ or (), strict=True) if names["DEREF"] else ()
+        ):
+            with contextlib.suppress(ValueError):  # it has no value yet
+                values[name] = cell.cell_contents if name in names["DEREF"] else None
+        attributes = getattr(getattr(inner, "__self__", None), "__dict__", {})
+        values |= {f"self.{name}": attributes.get(name) for name in names["ATTR"]} if attributes else {}
+        return {name: value for name, value in values.items() if type(value) in (str, int, float, Decimal)}
+
     def has_result_type(self) -> bool:
         return self.signature.return_annotation is not EMPTY
 
@@ -174,6 +198,7 @@ class Declaration:
         self.always_compensates = always_compensates
         self.requires_transaction = requires_transaction
         self.timeout_ms = timeout_ms
+        self._inputs = {op: callback.read_inputs() for op, callback in callbacks.items()}  # their first values
         self.keeps_result = any(RESULT in callback.parameters for callback in callbacks.values())
         if reserved := {RESULT, COMMITTED} & function.parameters.keys():
             raise TypeError(f"rename the parameter {min(reserved)} of {function.name}: its callbacks use that name")
@@ -217,6 +242,16 @@ class Declaration:
                     f"the step {self.name} assigns to its parameter {name}, but {callback.name} gets the caller's "
                     "value: use another variable, and return what the callback needs as the result"
                 )
+
+    def check_inputs(self) -> None:
+        """A callback reads them later than its step, and perhaps in a new process."""
+        for op, callback in self.callbacks.items():
+            for name, value in callback.read_inputs().items():
+                if (first := self._inputs[op].setdefault(name, value)) is not value and first != value:
+                    warn_once(
+                        f"{callback.name} reads {name}, which changes while the service runs, so it may get another "
+                        f"value than the step {self.name} had: pass the value as an argument"
+                    )
 
     def check_context(self, listed: Container[str]) -> None:
         """A callback runs without its caller's context, except for the variables that are `listed`."""

@@ -174,6 +174,8 @@ class ServiceCall:
         if is_success:
             failure += ", but has not joined the transaction: enable joining in that service, and let proxies "
             failure += "pass its Assent headers"
+        elif 400 <= status < 500 and not self._message.may_write() and not refusal:
+            failure += "; a query whose refusal you handle belongs in assent.outside()"
         self._tx._fail(failure)
         if is_success or vote == f"{self.xid}=heuristic":
             return self._tx._record_escape(f"the work of another service may have been committed: {failure}")

@@ -132,7 +132,8 @@ async def check_access(transport: Transport, name: str, database: Database) -> N
     if resource["kind"] != "postgresql" or "user" not in resource:  # nodes before 0.3.0 do not report it
         return
     row = await database.execute(ACCESS, resource["user"], resource["database"])
-    assert row is not None
+    if row is None:
+        raise Error("INVALID", f"a pipeline at {name} would hide the errors of the commit: end it inside the block")
     role, current, may_finish, is_registered, started = row
     if is_registered and (may_finish or not database.prepared_id):
         await check_database(transport, name, resource, database, started)

@@ -132,6 +132,7 @@ class Execution:
 
     def __init__(self, steps: "Steps", declaration: Declaration, arguments: Mapping[str, Any]) -> None:
         declaration.check_reassignments()
+        declaration.check_inputs()
         declaration.check_context(steps._context)
         self.declaration = declaration
         self.call: Call | None = None  # once it is registered

@@ -295,6 +295,8 @@ def is_same(given: Any, loaded: Any) -> bool:
     if type(loaded) in (str, list, tuple) and isinstance(given, type(loaded)) and type(given).__eq__ not in EQUALITIES:
         warn_once(f"a step's callback gets a {type(given).__name__} as a plain {type(loaded).__name__}, without its ==")
     if isinstance(given, str) and type(loaded) is str and not isinstance(given, enum.Enum):
+        if type(given) is not str and not str(given) == format(given) == loaded:
+            warn_once(f"a step's callback gets a {type(given).__name__} as a plain str, without its own text")
         return given == loaded
     if isinstance(given, collections.abc.Mapping) and isinstance(loaded, dict):
         if type(given).__getitem__ not in PLAIN_LOOKUPS or hasattr(given, "__missing__"):
