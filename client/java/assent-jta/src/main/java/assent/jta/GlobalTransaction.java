@@ -362,7 +362,8 @@ final class GlobalTransaction implements Transaction {
         }
         expired = true;
         jta.statistics().timeouts.increment();
-        AssentJta.LOG.log(Level.WARNING, "Transaction {0} has timed out after {1}. {2}", this, timeout, LEAK);
+        AssentJta.LOG.log(Level.WARNING, "Transaction {0} has timed out after {1}. It may have waited for a lock, as in a "
+                + "deadlock across databases or services. {2}", this, timeout, LEAK);
         for (Branch branch : completion.branches()) {
             if (branch.lease != null) {
                 AssentJta.daemons("abort").newThread(completion.step() == null ? branch.lease::interrupt
