@@ -6,6 +6,7 @@
  * the handle.  One that nobody waits for has memory of its own. */
 #include <assert.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "client/lib/internal.h"
 
@@ -24,6 +25,7 @@ struct posted {
 
 struct assent_client {
     uv_thread_t thread;
+    pid_t pid; /* a child process lacks the thread, and may have a locked mutex */
     uv_loop_t loop;
     uv_async_t wake;
     struct assent_async *async;
@@ -143,6 +145,7 @@ int assent_open_sized(struct assent_client **out, const struct assent_options *o
     if (uv_async_init(&client->loop, &client->wake, wake_cb) != 0)
         goto err_after_loop;
     client->wake.data = client;
+    client->pid = getpid();
     rc = assent_async_open_sized(&client->async, &client->loop, options, size);
     if (rc != ASSENT_OK)
         goto err_after_wake;
@@ -168,7 +171,7 @@ err_after_alloc:
 
 void assent_close(struct assent_client *client)
 {
-    if (client == NULL)
+    if (client == NULL || client->pid != getpid())
         return;
     uv_mutex_lock(&client->mutex);
     assert(!client->closing);
@@ -182,9 +185,11 @@ void assent_close(struct assent_client *client)
     free(client);
 }
 
-/* Hand a call to the loop's thread.  False: the handle is being closed. */
+/* Hand a call to the loop's thread.  False: the handle is being closed, or is that of a parent process. */
 static bool hand_over(struct assent_client *client, struct posted *p)
 {
+    if (client->pid != getpid())
+        return false;
     p->client = client;
     uv_mutex_lock(&client->mutex);
     bool closing = client->closing;

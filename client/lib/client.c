@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/lib/internal.h"
 #include "common/version.h"
@@ -176,17 +177,27 @@ void client_finish(struct assent_async *c, struct call *call, const struct assen
 void client_fail(struct assent_async *c, struct call *call, int code)
 {
     struct assent_reply reply;
-    reply_from_code(&reply, code);
+    reply_from_code(&reply,
+                    call->uncertain ? ASSENT_UNKNOWN_OUTCOME : code); /* `code` is of the last attempt */
     if (code == c->link.trouble_code && c->link.trouble[0] != '\0')
         reply.detail = c->link.trouble;
     client_finish(c, call, &reply);
 }
 
-/* Put a call that was on the wire back in front of its queue. */
+/* Whether the waiting command `other` was sent before `call`.  Those with a place in the session go first. */
+static bool precedes(const struct call *other, const struct call *call)
+{
+    return other->id != 0 && other->id < call->id && (other->sequence != 0 || call->sequence == 0);
+}
+
+/* Put a call that was on the wire back in front of its queue.  Commands keep their order. */
 static void requeue(struct assent_async *c, struct call *call, int code)
 {
+    struct ring *queue = queue_of(c, call), *previous = queue;
     ring_remove(&call->ring);
-    ring_prepend(queue_of(c, call), &call->ring);
+    while (call->kind == CALL_COMMAND && previous->next != queue && precedes(call_of(previous->next), call))
+        previous = previous->next;
+    ring_prepend(previous, &call->ring);
     call->on_wire = false;
     call->last_code = code;
     c->stats.resent++;
@@ -229,7 +240,7 @@ bool client_expects(const struct assent_async *c)
 /* The code for a call whose time limit has passed. */
 static int deadline_code(const struct assent_async *c, const struct call *call)
 {
-    if (call->kind == CALL_COMMAND && (call->on_wire || call->uncertain))
+    if (call->kind == CALL_COMMAND && call->on_wire)
         return ASSENT_UNKNOWN_OUTCOME;
     if (call->on_wire)
         return ASSENT_TIMEOUT;
@@ -288,10 +299,8 @@ void client_abandon_calls(struct assent_async *c, int code)
             ring_append(&ending, m);
         }
     }
-    while (!ring_empty(&ending)) {
-        struct call *call = call_of(ending.next);
-        client_fail(c, call, call->uncertain ? ASSENT_UNKNOWN_OUTCOME : code);
-    }
+    while (!ring_empty(&ending))
+        client_fail(c, call_of(ending.next), code);
 }
 
 void client_leave_cluster(struct assent_async *c)
@@ -342,10 +351,8 @@ static void session_refused(struct assent_async *c, int code)
         ring_remove(member);
         ring_append(&waiting, member);
     }
-    while (!ring_empty(&waiting)) {
-        struct call *call = call_of(waiting.next);
-        client_fail(c, call, call->uncertain ? ASSENT_UNKNOWN_OUTCOME : code);
-    }
+    while (!ring_empty(&waiting))
+        client_fail(c, call_of(waiting.next), code);
 }
 
 static void session_opened(struct assent_async *c, const struct assent_reply *reply)
@@ -548,8 +555,11 @@ static void frame_result(struct assent_async *c, uint32_t slot, uint64_t id, con
             session_opened(c, &reply);
     } else if (slot < c->options.inflight_max && c->slots[slot] != NULL) {
         struct call *call = c->slots[slot];
-        if (call->on_wire && call->id == id && call->kind != CALL_TSO)
-            call_answered(c, call, &reply);
+        if (!call->on_wire || call->id != id || call->kind == CALL_TSO)
+            return;
+        if (!good && call->kind == CALL_COMMAND)
+            reply_from_code(&reply, ASSENT_UNKNOWN_OUTCOME);
+        call_answered(c, call, &reply);
     }
 }
 
@@ -662,7 +672,7 @@ static void shut_down(struct assent_async *c)
     link_close(c);
     while (c->pending > 0) {
         struct call *call = c->heap[c->pending - 1];
-        bool unknown = call->kind == CALL_COMMAND && (call->on_wire || call->uncertain);
+        bool unknown = call->kind == CALL_COMMAND && call->on_wire;
         client_fail(c, call, unknown ? ASSENT_UNKNOWN_OUTCOME : ASSENT_CLOSED);
     }
     uv_close((uv_handle_t *)&c->timer, handle_closed);
@@ -673,6 +683,11 @@ static void prepare_cb(uv_prepare_t *prepare)
 {
     struct assent_async *c = prepare->data;
     (void)uv_prepare_stop(prepare); /* cannot fail */
+    if (c->pid != getpid()) {       /* the session and the connection are those of the parent */
+        c->pid = getpid();
+        session_drop(c);
+        link_abandon(c);
+    }
     if (c->closing) {
         shut_down(c);
         return;
@@ -742,6 +757,7 @@ static void client_init(struct assent_async *c)
         ring_init(&c->frames[i].calls);
     for (uint32_t i = c->options.inflight_max; i > 0; i--)
         c->free_slots[c->free_n++] = i - 1;
+    c->pid = getpid();
     c->link.event_ms = UINT64_MAX;
     c->link.why = ASSENT_UNREACHABLE;
     c->link.cursor = (uint32_t)(seed >> 20) % c->endpoints_n; /* spread clients over the nodes */

@@ -220,6 +220,7 @@ struct assent_async {
     uv_prepare_t prepare; /* runs while something is to be sent: a turn's calls leave together */
     uint32_t handles;     /* of ours, not closed yet */
     uint32_t transports;
+    pid_t pid; /* of the process that has opened the session and the connection */
     bool closing, in_pump;
     void (*closed)(void *data);
     void *closed_data;
@@ -304,6 +305,8 @@ bool tso_under_way(const struct assent_async *c);
 /* A call waits: connect if we are not. */
 void link_want(struct assent_async *c);
 void link_timer(struct assent_async *c, uint64_t now_ms);
+/* Close the connection, if there is one, and send its calls again on a new one. */
+void link_abandon(struct assent_async *c);
 /* A node does not lead and named the leader (empty: unknown): go there after this read. */
 void link_redirect(struct assent_async *c, struct assent_bytes leader);
 /* The node did something useful. */

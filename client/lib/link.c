@@ -142,6 +142,12 @@ void link_redirect(struct assent_async *c, struct assent_bytes leader)
     }
 }
 
+void link_abandon(struct assent_async *c)
+{
+    if (c->link.transport != NULL || c->link.state == LINK_SURVEYING)
+        link_again(c, false);
+}
+
 static void link_leave(struct assent_async *c)
 {
     bool known = c->link.leader[0] != '\0';

@@ -6,6 +6,9 @@
  *   asynchronous  struct assent_async.  Everything happens on your own libuv loop; calls take a
  *                 callback.
  *
+ * After fork(), a blocking client returns ASSENT_CLOSED in the child: open another one there.  An
+ * asynchronous one opens a session and a connection of its own, after uv_loop_fork().
+ *
  * Until the time limit of a call the library by itself
  *   - finds the leader, through redirects, elections and dead nodes, with a capped, jittered
  *     back-off;
@@ -22,9 +25,10 @@
  *   ASSENT_FOREIGN          Nothing happened: the endpoints belong to different clusters, or to another
  *                           one than the call does.
  *   ASSENT_TIMEOUT          A query or a timestamp request got no answer in time.
- *   ASSENT_UNKNOWN_OUTCOME  Time or memory ran out while a command was in progress: it may or
- *                           may not have run.  If you named what you create (xid, event id), ask
- *                           for it or repeat the call.
+ *   ASSENT_UNKNOWN_OUTCOME  Time or memory ran out while a command was in progress, its reply was
+ *                           unreadable, or its repetition was refused: it may or may not have run.
+ *                           If you named what you create (xid, event id), ask for it or repeat
+ *                           the call.
  *   ASSENT_SESSION_EXPIRED  The cluster has dropped the session, so nobody can tell whether the
  *                           command ran.  The library never repeats such a command by itself.
  *
@@ -660,7 +664,8 @@ void assent_async_close(struct assent_async *async, void (*closed)(void *data), 
 
 /* Send `request`, which is borrowed until the function returns.  `timeout_ms` limits the wait;
  * 0 means the handle's own limit.  If the function returns ASSENT_BUSY, TOO_LARGE, NOMEM or
- * CLOSED, `cb` never fires.  Calls made in one turn of the loop are sent together. */
+ * CLOSED, `cb` never fires.  Calls made in one turn of the loop are sent together.  A node that
+ * is busy may accept a later one first, so make a call that depends on another in its callback. */
 int assent_async_call(struct assent_async *async, const struct assent_request *request, uint32_t timeout_ms,
                       assent_async_cb cb, void *data);
 

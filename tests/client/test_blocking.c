@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "client/lib/internal.h"
 #include "patience.h"
@@ -381,6 +383,23 @@ static void bad_options_open_nothing(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
+static void a_child_process_cannot_use_the_client(void **state)
+{
+    struct world *w = *state;
+    int status = -1;
+    start_node(w);
+    const pid_t child = fork();
+    if (child == 0) {
+        alarm(PATIENCE_MS / 1000);
+        const int rc = assent_tso_get(w->client, 1, NULL);
+        assent_close(w->client);
+        _exit(rc != ASSENT_CLOSED);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(status, 0);
+    assert_int_equal(assent_tso_get(w->client, 1, NULL), ASSENT_OK);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -393,6 +412,7 @@ int main(void)
         TEST(a_freeze_returns_when_it_is_granted_or_cannot_be),
         TEST(a_reply_is_the_callers_own),
         TEST(closing_wakes_the_threads_that_wait),
+        TEST(a_child_process_cannot_use_the_client),
         TEST(bad_options_open_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/lib/internal.h"
 #include "stub.h"
@@ -155,17 +156,24 @@ static void a_leader_outside_the_list_is_found(void **state)
     assert_int_equal(w->b.commands, 1);
 }
 
+static void store_value(void *data, const struct assent_reply *reply)
+{
+    *(uint64_t *)data = assent_value_uint(assent_value_get(reply->data, "value"));
+}
+
 static void calls_follow_a_leader_that_steps_down(void **state)
 {
     struct world *w = *state;
     assert_int_equal(one(w, w->tick, 0), ASSENT_OK);
     w->a.leads = false;
     snprintf(w->a.leader, sizeof w->a.leader, "%s", w->b.address);
+    uint64_t values[50];
     for (int i = 0; i < 50; i++)
-        call(w, w->tick, 0);
-    run_until(w, 51);
-    for (int i = 0; i < 51; i++)
-        assert_int_equal(w->codes[i], ASSENT_OK);
+        assert_int_equal(assent_async_call(w->c, w->tick, 0, store_value, &values[i]), ASSENT_OK);
+    while (w->c->pending > 0)
+        uv_run(&w->loop, UV_RUN_ONCE);
+    for (int i = 0; i < 50; i++)
+        assert_int_equal(values[i], 2 + i); /* in their order */
     assert_int_equal(w->model.executed, 51);
     assert_int_equal(w->b.commands, 50);
     assert_int_equal(w->a.session_opens + w->b.session_opens, 1); /* sessions survive leaders */
@@ -343,12 +351,39 @@ static void bytes_that_are_no_frame_end_the_connection(void **state)
     assert_int_equal(stats.connections_lost, 1);
 }
 
-static void a_result_that_is_none_is_a_protocol_error(void **state)
+static void an_unreadable_result_is_of_unknown_outcome(void **state)
 {
     struct world *w = *state;
     w->a.malformed = 1;
-    assert_int_equal(one(w, w->tick, 0), ASSENT_PROTOCOL);
+    assert_int_equal(one(w, w->tick, 0), ASSENT_UNKNOWN_OUTCOME);
     assert_int_equal(one(w, w->tick, 0), ASSENT_OK);
+}
+
+static void a_refusal_of_a_repetition_is_of_unknown_outcome(void **state)
+{
+    struct world *w = *state;
+    assert_int_equal(one(w, w->tick, 0), ASSENT_OK);
+    w->a.drop_after = 1;
+    call(w, w->tick, 0);
+    while (w->model.executed < 2)
+        uv_run(&w->loop, UV_RUN_ONCE);
+    w->a.fail = w->b.fail = 1;
+    w->a.fail_code = w->b.fail_code = ASSENT_UNAUTHENTICATED;
+    run_until(w, 2);
+    assert_int_equal(w->codes[1], ASSENT_UNKNOWN_OUTCOME);
+    w->a.fail = w->b.fail = 1;
+    assert_int_equal(one(w, w->tick, 0), ASSENT_UNAUTHENTICATED);
+}
+
+static void a_child_process_has_a_session_of_its_own(void **state)
+{
+    struct world *w = *state;
+    assert_int_equal(one(w, w->tick, 0), ASSENT_OK);
+    const int hellos = w->a.hellos + w->b.hellos;
+    w->c->pid = getppid();
+    assert_int_equal(one(w, w->tick, 0), ASSENT_OK);
+    assert_int_equal(w->a.session_opens + w->b.session_opens, 2);
+    assert_true(w->a.hellos + w->b.hellos > hellos);
 }
 
 static void a_node_of_another_version_is_not_used(void **state)
@@ -833,7 +868,9 @@ int main(void)
         TEST(what_never_left_is_known_not_to_have_run),
         TEST(a_name_that_does_not_resolve_is_unreachable),
         TEST(bytes_that_are_no_frame_end_the_connection),
-        TEST(a_result_that_is_none_is_a_protocol_error),
+        TEST(an_unreadable_result_is_of_unknown_outcome),
+        TEST(a_refusal_of_a_repetition_is_of_unknown_outcome),
+        TEST(a_child_process_has_a_session_of_its_own),
         TEST(a_node_of_another_version_is_not_used),
         TEST(a_node_that_does_not_greet_is_left),
         TEST(a_silent_node_is_asked_then_left),
