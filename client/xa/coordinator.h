@@ -54,7 +54,8 @@ void assent_xa_coordinator_finished(struct assent_client *client, const char *xi
 /* Tell it that the transaction is rolled back.  Without an answer the time limit of the begin
  * does it. */
 void assent_xa_coordinator_rollback(struct assent_client *client, const char *xid, const char *reason);
-/* Whether the leader has ended every branch. */
-bool assent_xa_coordinator_applied(struct assent_client *client, const char *xid);
+/* ASSENT_OK: the leader has ended every branch.  ASSENT_CORRUPT: it has, and found one lost.  Otherwise
+ * ASSENT_BUSY. */
+int assent_xa_coordinator_applied(struct assent_client *client, const char *xid);
 
 #endif /* CLIENT_XA_COORDINATOR_H */

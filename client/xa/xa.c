@@ -442,9 +442,10 @@ static void pause_shortly(int number)
 }
 
 /* The decision is in the log.  Commit over the connections that prepared; the leader does it for those
- * that are lost, and for those that nobody waits for. */
-static void follow(struct assent_xa *xa)
+ * that are lost, and for those that nobody waits for.  False: the leader has found a branch lost. */
+static bool follow(struct assent_xa *xa)
 {
+    int applied = ASSENT_OK;
     for (uint32_t i = 0; i < xa->n; i++) {
         struct member *m = &xa->members[i];
         if (m->stage == PREPARED && xa->wait == ASSENT_XA_DECIDED && !m->driver->keeps_session)
@@ -453,10 +454,12 @@ static void follow(struct assent_xa *xa)
     for (int i = 0; i < TRIES && act_quietly(xa, PREPARED, XA_ACT_COMMIT, ENDED) == ASSENT_BUSY; i++)
         pause_shortly(i);
     if (xa->wait == ASSENT_XA_APPLIED && unfinished(xa))
-        for (int i = 0; i < TRIES && !assent_xa_coordinator_applied(xa->client, xa->xid); i++)
+        for (int i = 0;
+             i < TRIES && (applied = assent_xa_coordinator_applied(xa->client, xa->xid)) == ASSENT_BUSY; i++)
             pause_shortly(i);
     if (xa->wait == ASSENT_XA_APPLIED && !unfinished(xa))
         assent_xa_coordinator_finished(xa->client, xa->xid);
+    return applied != ASSENT_CORRUPT;
 }
 
 static int decide(struct assent_xa *xa)
@@ -465,8 +468,12 @@ static int decide(struct assent_xa *xa)
     int rc = assent_xa_coordinator_commit(xa->client, xa->xid, xa->wait == ASSENT_XA_APPLIED, said);
     snprintf(xa->detail, sizeof xa->detail, "%s", said);
     if (rc == ASSENT_OK) {
-        follow(xa);
-        return end_readers(xa);
+        const bool is_whole = follow(xa);
+        rc = end_readers(xa);
+        return is_whole
+                   ? rc
+                   : refuse(xa, ASSENT_CORRUPT,
+                            "a database has lost its prepared branch, but the other branches have committed");
     }
     /* An earlier call may have brought the commit about: then only the cluster's word counts. */
     if (rc == ASSENT_UNKNOWN_OUTCOME || (xa->status == ASKING && rc != ASSENT_TXN_DECIDED)) {

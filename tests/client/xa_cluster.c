@@ -73,9 +73,9 @@ void assent_xa_coordinator_rollback(struct assent_client *client, const char *xi
     cluster.rollbacks++;
 }
 
-bool assent_xa_coordinator_applied(struct assent_client *client, const char *xid)
+int assent_xa_coordinator_applied(struct assent_client *client, const char *xid)
 {
     (void)client, (void)xid;
     cluster.applied_asks++;
-    return true;
+    return ASSENT_OK;
 }

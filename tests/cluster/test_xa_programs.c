@@ -25,7 +25,8 @@
 
 /* ---- the program that moves money ---- */
 
-enum point { NOWHERE, KNOWN, PREPARED, DECIDED };
+enum point { NOWHERE, KNOWN, PREPARED, DECIDED, LOST };
+static const char *pq_socket_of_program;
 static int point;
 static bool only_client; /* the list of resources is refused, as it is to the role client */
 
@@ -33,6 +34,16 @@ static void die_at(enum point here)
 {
     if (point == (int)here)
         raise(SIGKILL);
+}
+
+/* As a failover to an asynchronous standby does. */
+static void lose_prepared_branch(void)
+{
+    PGconn *pg = money_connect_pq(pq_socket_of_program);
+    PGresult *found = PQexec(pg, "select format('rollback prepared %L', gid) from pg_prepared_xacts");
+    PQclear(PQexec(pg, PQgetvalue(found, 0, 0)));
+    PQclear(found);
+    PQfinish(pg);
 }
 
 /* These names are wrapped by the linker. */
@@ -62,6 +73,8 @@ int __wrap_assent_xa_coordinator_commit(struct assent_client *client, const char
 int __wrap_assent_xa_coordinator_commit(struct assent_client *client, const char *xid, bool own, char *detail)
 {
     die_at(PREPARED);
+    if (point == LOST)
+        lose_prepared_branch();
     int rc = __real_assent_xa_coordinator_commit(client, xid, own, detail);
     die_at(DECIDED);
     return rc;
@@ -119,7 +132,7 @@ static int move_money(char **argv)
         broken("begin", assent_xa_detail(xa));
     update(pg, my);
     int rc = assent_xa_commit(xa);
-    if (rc != ASSENT_OK)
+    if (rc != (point == LOST ? ASSENT_CORRUPT : ASSENT_OK))
         broken("commit", assent_xa_detail(xa));
     assent_xa_close(xa);
     assent_close(client);
@@ -274,6 +287,15 @@ static void the_cluster_knows_every_end(void **state)
     assert_int_equal(cluster_metric(&m.cluster.nodes[0], "assent_database_heuristics_total"), 0);
 }
 
+static void a_branch_that_is_lost_before_its_commit_is_reported(void **state)
+{
+    (void)state;
+    const long alice = money_pq(&m, "select balance from account where name = 'alice'");
+    const long bob = money_my(&m, "select balance from account where name = 'bob'");
+    assert_int_equal(run("xa", LOST), 0);
+    settles(alice, bob + 1);
+}
+
 /* ---- */
 
 static int setup(void **state)
@@ -294,6 +316,7 @@ int main(int argc, char **argv)
 {
     if (argc == 5) {
         point = atoi(argv[1]);
+        pq_socket_of_program = argv[3];
         only_client = strcmp(argv[0], "xa-client") == 0;
         return strcmp(argv[0], "tx") == 0 ? move_money_tx(argv) : move_money(argv);
     }
@@ -306,6 +329,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(the_next_run_ends_what_tx_left),
         cmocka_unit_test(a_program_that_may_not_list_resources_moves_money),
         cmocka_unit_test(the_cluster_knows_every_end),
+        cmocka_unit_test(a_branch_that_is_lost_before_its_commit_is_reported),
     };
     return cmocka_run_group_tests(tests, setup, teardown);
 }
