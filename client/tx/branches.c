@@ -296,13 +296,16 @@ static bool follow_one(struct tx_branches *b, int rmid, int tries, struct tally 
 static int follow(struct tx_branches *b, bool patient)
 {
     struct tally tally = {.followed = false};
+    const bool had_left = b->left;
     bool all = true;
+    b->left = false;
     for (int i = 0; i < b->manager->n; i++) {
         if (b->stage[i] == TX_STAGE_PREPARED)
             all &= follow_one(b, i, patient ? TRIES : 1, &tally);
         b->stage[i] = TX_STAGE_NONE;
     }
-    b->left |= !all;
+    all &= !b->left; /* a heuristic outcome has not been recorded */
+    b->left = had_left || !all;
     if (all)
         assent_tx_forget(b->manager, b->gtrid, TX_VERDICT_COMMIT);
     return result(&tally, TX_VERDICT_COMMIT);

@@ -72,6 +72,18 @@ static void list_resources(const struct tx_manager *m, char json[LIST_BYTES])
     snprintf(json + n, LIST_BYTES - n, "]");
 }
 
+static enum tx_verdict read_verdict(int rc, const struct assent_resolution *r, const char *gtrid,
+                                    char detail[TX_DETAIL_BYTES])
+{
+    if (rc == ASSENT_OK && r->decision == ASSENT_DECISION_COMMIT)
+        return TX_VERDICT_COMMIT;
+    if (rc == ASSENT_OK && r->decision == ASSENT_DECISION_ROLLBACK)
+        return TX_VERDICT_ROLLBACK;
+    snprintf(detail, TX_DETAIL_BYTES, "%s stays prepared: %s", gtrid,
+             assent_error_sentence(rc == ASSENT_OK ? ASSENT_TXN_IN_DOUBT : rc));
+    return TX_VERDICT_UNKNOWN;
+}
+
 enum tx_verdict assent_tx_decide(const struct tx_manager *m, const char *gtrid, enum tx_verdict wanted,
                                  char detail[TX_DETAIL_BYTES])
 {
@@ -86,8 +98,14 @@ enum tx_verdict assent_tx_decide(const struct tx_manager *m, const char *gtrid, 
         int rc = assent_workflow_prepare(m->client, &txn, &decision, NULL, NULL);
         if (rc == ASSENT_OK)
             return wanted;
-        if (rc == ASSENT_EXISTS)
-            return wanted == TX_VERDICT_COMMIT ? TX_VERDICT_ROLLBACK : TX_VERDICT_COMMIT;
+        if (rc == ASSENT_EXISTS && wanted == TX_VERDICT_ROLLBACK)
+            return TX_VERDICT_COMMIT;
+        if (rc == ASSENT_EXISTS) { /* a leader without the key cannot recognize our own encrypted data */
+            struct assent_resolution r;
+            rc = assent_txn_resolve(m->client, gtrid, NULL, &r);
+            return assent_xa_lacks_resolve(rc) && !asked ? TX_VERDICT_ROLLBACK
+                                                         : read_verdict(rc, &r, gtrid, detail);
+        }
         snprintf(detail, TX_DETAIL_BYTES, "the cluster: %s", assent_error_sentence(rc));
         asked |= assent_error_retry(rc) == ASSENT_RETRY_SAME_ID || rc == ASSENT_SESSION_EXPIRED ||
                  rc == ASSENT_TXN_IN_DOUBT;
@@ -107,13 +125,7 @@ enum tx_verdict assent_tx_resolve(const struct tx_manager *m, const char *gtrid,
         rc = assent_txn_resolve(m->client, gtrid, NULL, &r);
     if (assent_xa_lacks_resolve(rc))
         return assent_tx_decide(m, gtrid, TX_VERDICT_ROLLBACK, detail);
-    if (rc == ASSENT_OK && r.decision == ASSENT_DECISION_COMMIT)
-        return TX_VERDICT_COMMIT;
-    if (rc == ASSENT_OK && r.decision == ASSENT_DECISION_ROLLBACK)
-        return TX_VERDICT_ROLLBACK;
-    snprintf(detail, TX_DETAIL_BYTES, "%s stays prepared: %s", gtrid,
-             assent_error_sentence(rc == ASSENT_OK ? ASSENT_TXN_IN_DOUBT : rc));
-    return TX_VERDICT_UNKNOWN;
+    return read_verdict(rc, &r, gtrid, detail);
 }
 
 void assent_tx_forget(const struct tx_manager *m, const char *gtrid, enum tx_verdict verdict)

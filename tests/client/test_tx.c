@@ -402,6 +402,11 @@ static void recovery_reports_a_heuristic_outcome_before_it_is_forgotten(void **s
         assert_int_equal(strstr(tx_log, "forget1") != NULL, rows[i].is_forgotten);
         assert_int_equal(tx_close(), TX_OK);
     }
+    tx_fake_reset();
+    tx_cluster.refuses_reports = true;
+    fakes[0].commit = XA_HEURRB;
+    assert_int_equal(one_transaction(tx_commit), TX_MIXED);
+    assert_null(strstr(tx_log, "forg")); /* neither the branch nor the decision */
 }
 
 /* Another process took a slow one for dead. */

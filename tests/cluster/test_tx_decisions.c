@@ -98,6 +98,9 @@ static void only_a_process_with_all_resources_may_end_a_decision(void **state)
     (void)state;
     assert_int_equal(assent_tx_decide(&both, "assent-tx:sub:1", TX_VERDICT_COMMIT, detail),
                      TX_VERDICT_COMMIT);
+    later.n = 1; /* other content, as when a leader lacks the key of the stored one */
+    assert_int_equal(assent_tx_decide(&later, "assent-tx:sub:1", TX_VERDICT_COMMIT, detail),
+                     TX_VERDICT_COMMIT);
     later.resources[0] = both.resources[1];
     later.resources[1] = (struct tx_resource){.name = "bank2"};
     later.resources[2] = both.resources[0];
