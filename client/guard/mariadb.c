@@ -8,6 +8,7 @@
 #include <errmsg.h>
 #include <inttypes.h>
 #include <mysqld_error.h>
+#include <regex.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -139,12 +140,14 @@ static uint64_t hash_text(uint64_t hash, const char *text)
     return hash * UINT64_C(0x100000001b3);
 }
 
-/* `columns` is the rest of a line that defines a key. */
+#define DELIMITERS "`\"(), \n"
+
+/* `columns` is the rest of a line that defines a key.  `name` ends at a delimiter. */
 static bool has_column(const char *columns, const char *name)
 {
     for (const char *c = columns; *c != '\0' && *c != '\n'; c++) {
-        const size_t size = strcspn(c, "`\"(), \n");
-        if (size == strlen(name) && strncasecmp(c, name, size) == 0)
+        const size_t size = strcspn(c, DELIMITERS);
+        if (size > 0 && size == strcspn(name, DELIMITERS) && strncasecmp(c, name, size) == 0)
             return true;
         c += size > 0 ? size - 1 : 0;
     }
@@ -152,14 +155,28 @@ static bool has_column(const char *columns, const char *name)
 }
 
 /* A column that differs between repetitions, as partitioning by time demands, makes a key useless. */
+static bool has_varying_column(const char *definition, const char *columns)
+{
+    regex_t varying;
+    regmatch_t line;
+    bool has_one = false;
+    if (regcomp(&varying, "^.* (auto_increment|default (cur|[a-z_]*\\())",
+                REG_EXTENDED | REG_ICASE | REG_NEWLINE) != 0)
+        return true;
+    for (const char *rest = definition; !has_one && regexec(&varying, rest, 1, &line, REG_NOTBOL) == 0;
+         rest += line.rm_eo)
+        has_one = has_column(columns, rest + line.rm_so + strspn(rest + line.rm_so, DELIMITERS));
+    regfree(&varying);
+    return has_one;
+}
+
 static bool has_key(const char *definition, const char *column)
 {
     for (const char *line = strchr(definition, '\n'); line != NULL; line = strchr(line + 1, '\n')) {
         const char *start = line + strspn(line, "\n\t ");
         const bool is_key = strncmp(start, "PRIMARY KEY ", 12) == 0 || strncmp(start, "UNIQUE KEY ", 11) == 0;
         const char *columns = is_key ? strchr(start, '(') : NULL;
-        if (columns != NULL && has_column(columns, column) && !has_column(columns, "id") &&
-            !has_column(columns, "create_time") && !has_column(columns, "update_time"))
+        if (columns != NULL && has_column(columns, column) && !has_varying_column(definition, columns))
             return true;
     }
     return false;

@@ -114,7 +114,8 @@ static void a_copy_without_its_key_is_refused(void **state)
                  "create table copied_barrier as select * from " ASSENT_GUARD_BARRIER_TABLE " where false");
     exec_mariadb(conn,
                  "alter table copied_branch add txid int unique, add unique key (xid, branch, create_time)");
-    exec_mariadb(conn, "alter table copied_barrier add primary key (id, gid)");
+    exec_mariadb(
+        conn, "alter table copied_barrier add made_at datetime default now(), add unique key (gid, made_at)");
     for (int has_keys = 0; has_keys <= 1; has_keys++) {
         const int expected = has_keys ? ASSENT_OK : ASSENT_CORRUPT;
         assert_int_equal(assent_guard_call_init(&call, "tcc", "copied", "01", "try"), ASSENT_OK);

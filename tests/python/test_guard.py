@@ -308,7 +308,8 @@ def test_the_first_call_on_a_table_takes_no_snapshot(server, connection):
 def test_a_copy_of_the_table_without_its_key_is_refused(server, connection):
     server.run(f"create table copy_{server.account} as select * from assent_branch where false")
     guard = assent.Guard(key=None, table=f"copy_{server.account}")
-    for change in "add txid int", "add unique key xid (txid)", "add unique key (xid, branch, create_time)":
+    for change in "add txid int", "add unique key xid (txid)", "add unique key (xid, branch, create_time)", (
+            "add made_at datetime default now(), add unique key (xid, branch, made_at)"):
         server.run(f"alter table copy_{server.account} {change}")
         with pytest.raises(assent.Error, match="lacks its primary key"), guard.enter(connection, make_request("try", "x")):
             pass

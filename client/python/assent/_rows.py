@@ -49,8 +49,9 @@ DIVERTED = (
     "a trigger or rule on {} diverts its rows, which hides repetitions: remove it, and use declarative partitions"
 )
 UNLOGGED = "the table {} is unlogged, so a repetition after a crash of PostgreSQL runs again: make it logged"
+KEY = re.compile(r"(?:PRIMARY|UNIQUE) KEY [^(\n]*\((.*)")
 # A column that differs between repetitions, as partitioning by time demands, makes a key useless.
-KEY = re.compile(r"(?:PRIMARY|UNIQUE) KEY [^(\n]*\((?!.*\b(?:id|(?:cre|upd)ate_time)\b).*\bxid\b", re.IGNORECASE)
+VARYING = re.compile(r"^\W+(\w+).* (?:auto_increment|default (?:cur|\w*\())", re.MULTILINE)
 NO_KEY = "the table {} lacks its primary key (xid, branch), as after a copy or partitioning by time: add it"
 ENGINE_WITHOUT_TRANSACTIONS = re.compile(r"\n\) ENGINE=(?:MyISAM|MRG_|Aria|MEMORY|BLACKHOLE)")
 ER_TABLE_ACCESS_DENIED = 1142
@@ -69,6 +70,11 @@ async def read_definition(database: Database, table: str) -> str:
     return "" if row is None or len(row) != 2 else row[1].decode() if isinstance(row[1], bytes) else str(row[1])
 
 
+def has_key(definition: str) -> bool:
+    keys = [set(re.findall(r"\w+", columns.lower())) for columns in KEY.findall(definition)]
+    return any("xid" in key and key.isdisjoint(VARYING.findall(definition.lower())) for key in keys)
+
+
 async def check_table(database: Database, table: str) -> None:
     if not database.KINDS or (known := (database.KINDS, database.get_name(), table)) in checked_tables:
         return
@@ -79,7 +85,7 @@ async def check_table(database: Database, table: str) -> None:
     elif definition := await read_definition(database, table):
         if ENGINE_WITHOUT_TRANSACTIONS.search(definition):  # a failed call would keep its row
             raise Error("CORRUPT", f"the table {table} has an engine without transactions: convert it to InnoDB")
-        if not KEY.search(definition):  # the upsert would always insert, so each repetition would be the first call
+        if not has_key(definition):  # the upsert would always insert, so each repetition would be the first call
             raise Error("CORRUPT", NO_KEY.format(table))
     checked_tables.add(known)
 

@@ -7,6 +7,9 @@ import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.SQLFeatureNotSupportedException;
+import java.util.Collections;
+import java.util.List;
+import java.util.Locale;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -43,8 +46,8 @@ final class GuardRows {
     /** The hashes of their URLs, which may contain a password. */
     private static final Set<Integer> CHECKED_DATABASES = ConcurrentHashMap.newKeySet();
     /** A column that differs between repetitions, as partitioning by time demands, makes a key useless. */
-    private static final Pattern KEY =
-            Pattern.compile("(?i)(?:PRIMARY|UNIQUE) KEY [^(\\n]*\\((?!.*\\b(?:id|(?:cre|upd)ate_time)\\b).*\\bxid\\b");
+    private static final Pattern VARYING = Pattern.compile("(?im)^\\W+(\\w+).* (?:auto_increment|default (?:cur|\\w*\\())");
+    private static final Pattern KEY = Pattern.compile("(?:PRIMARY|UNIQUE) KEY [^(\\n]*\\((.*)");
     private static final Pattern ENGINE_WITHOUT_TRANSACTIONS =
             Pattern.compile("\\n\\) ENGINE=(?:MyISAM|MRG_|Aria|MEMORY|BLACKHOLE)");
     private static final int TABLE_ACCESS_DENIED = 1142;
@@ -314,12 +317,18 @@ final class GuardRows {
         }
     }
 
+    private static boolean hasKey(String definition) {
+        List<String> varying = VARYING.matcher(definition).results().map(one -> one.group(1).toLowerCase(Locale.ROOT)).toList();
+        return KEY.matcher(definition).results().map(key -> List.of(key.group(1).toLowerCase(Locale.ROOT).split("\\W+")))
+                .anyMatch(columns -> columns.contains("xid") && Collections.disjoint(columns, varying));
+    }
+
     /** Without a key, MySQL's upsert always inserts, so that every repetition would count as the first call. */
     private static void checkDefinition(String definition) throws SQLException {
         if (definition != null && ENGINE_WITHOUT_TRANSACTIONS.matcher(definition).find()) {
             throw new SQLException("the table assent_branch has an engine without transactions, so a failed call would keep its "
                     + "row: convert it to InnoDB");
-        } else if (definition != null && !KEY.matcher(definition).find()) {
+        } else if (definition != null && !hasKey(definition)) {
             throw new SQLException("the table assent_branch lacks its primary key (xid, branch), as after a copy or "
                     + "partitioning by time: add it");
         }
