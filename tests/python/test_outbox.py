@@ -479,6 +479,34 @@ def test_closing_a_session_with_messages_is_reported(assent_client, resources, r
             assert assent_client.state(xid, wait=100).status == ("COMMITTED" if end == "commit" else "ROLLED_BACK")
 
 
+def test_closing_a_session_on_a_connection_or_in_a_handler_is_reported(assent_client, resources, receiver, caplog):
+    outbox = assent.Outbox(assent_client, resources[0].name)
+    assent_client.request("POST", f"resource/{resources[0].name}/outbox/create")
+    with open_session(resources[0]) as other, other.get_bind().connect() as connection:
+        with pytest.raises(assent.Error, match="without commit"), orm.Session(connection) as session:
+            session.commit()
+            outbox.send(session, receiver.url, 1)
+    try:
+        raise KeyError
+    except KeyError:
+        with stacks.expect_report("logged", "without commit()", caplog), open_session(resources[0]) as session:
+            outbox.send(session, receiver.url, 1)
+
+
+def test_the_sessions_of_a_connection_keep_the_order_of_their_sends(assent_client, resources, receiver, caplog):
+    for server in resources:
+        outbox, key = assent.Outbox(assent_client, server.name), secrets.token_hex(8)
+        assent_client.request("POST", f"resource/{server.name}/outbox/create")
+        with stacks.expect_report("", "commit", caplog), open_session(server) as other, other.get_bind().connect() as connection:
+            first, second = orm.Session(connection), orm.Session(connection)
+            for _ in range(2):  # the sessions outlive the first transaction
+                with connection.begin():
+                    xids = [outbox.send(session, receiver.url, 1, key=key) for session in (first, second, first)]
+                states = [assent_client.state(xid, wait=100) for xid in xids]
+                times = [assent_client.request("GET", f"transaction/{state.xid}")["finishedUs"] for state in states]
+                assert times == sorted(times)
+
+
 def test_closing_a_session_that_is_a_savepoint_is_reported(assent_client, resources, receiver, caplog):
     outbox = assent.Outbox(assent_client, resources[0].name)
     for mode, end, status in [("create_savepoint", "close", "ROLLED_BACK"), ("create_savepoint", "rollback", "ROLLED_BACK"),

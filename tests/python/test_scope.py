@@ -12,6 +12,7 @@ import secrets
 import sqlite3
 import threading
 
+import psycopg2
 import pytest
 import sqlalchemy
 import stacks
@@ -542,3 +543,30 @@ def test_a_write_of_a_thread_on_the_connection_of_a_failed_block_is_logged(postg
             ended.set()
             late.result()
     assert postgresql.balance(account) == 1
+
+
+def test_a_batch_that_fails_in_autocommit_is_flagged(assent_client, postgresql):
+    engine = sqlalchemy.create_engine("postgresql+psycopg2://", isolation_level="AUTOCOMMIT",
+                                      creator=lambda: psycopg2.connect(postgresql.dsn), poolclass=sqlalchemy.NullPool)
+    name = secrets.token_hex(8)
+    with pytest.raises(sqlalchemy.exc.IntegrityError), assent_client.transaction() as tx, engine.connect() as connection:
+        connection.exec_driver_sql("insert into account values (%s, 1)", [(name,), (name,)])
+    assert (assent_client.state(tx.xid).outcome, postgresql.balance(name)) == ("HEURISTIC", 1)
+
+
+def test_a_write_to_a_foreign_table_is_refused(assent_client, postgresql):
+    options = psycopg2.extensions.parse_dsn(postgresql.dsn)
+    postgresql.run(f"""create extension postgres_fdw;
+        create server same foreign data wrapper postgres_fdw
+            options (host '{options["host"]}', port '{options["port"]}', dbname '{options["dbname"]}');
+        create user mapping for current_user server same options (user '{options["user"]}');
+        create foreign table remote (id text, balance int) server same options (table_name 'account')""")
+    engine = sqlalchemy.create_engine(postgresql.url, creator=postgresql.connect, poolclass=sqlalchemy.NullPool)
+    try:
+        with assent_client.transaction(strict=True), engine.begin() as connection:
+            connection.exec_driver_sql("select * from remote")
+        with pytest.raises(assent.Error), assent_client.transaction(strict=True), engine.begin() as connection:
+            connection.exec_driver_sql("insert into remote values ('foreign', 1)")
+        assert not postgresql.run("select 1 from account where id = 'foreign'")
+    finally:
+        postgresql.run("drop extension postgres_fdw cascade")

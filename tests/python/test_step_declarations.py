@@ -640,10 +640,14 @@ def test_a_callback_that_reads_a_thread_local_is_logged(sqlite, caplog, kind, va
     ("loop", "reads zone,"), ("method", "reads self.zone,"), ("global", "reads FARE,"), ("counter", ""), ("late", "")])
 def test_a_callback_that_reads_a_changing_value_is_logged(sqlite, caplog, monkeypatch, way, report):
     class Desk:
-        zone = None
+        zone, calls = None, 0
+
+        def note(self, _):
+            self.bind = self.calls
 
         def change(self, session):
-            self.calls = getattr(self, "calls", 0) + 1
+            self.calls = self.calls + 1
+            self.note(session.bind)
             session.execute(sqlalchemy.text(f"update account set balance = {len(self.zone) + FARE}"))
 
     def change(session):

@@ -7,6 +7,7 @@ import dis
 import functools
 import http
 import inspect
+import itertools
 import re
 import threading
 import types
@@ -142,7 +143,11 @@ class Function:
     def _read_names(self) -> dict[str, set[str]]:
         """By kind of instruction, the names that its code loads and never stores."""
         code = getattr(self._inner, "__code__", None)
-        used = {(one.opname, str(one.argval)) for one in dis.get_instructions(code)} if code else set()
+        own, used = code.co_varnames[:1] if code else (), set()
+        for before, one in itertools.pairwise(dis.get_instructions(code) if code else ()):
+            owner = before.argval[-1:] if isinstance(before.argval, tuple) else (before.argval,)
+            if one.opname != "LOAD_ATTR" or owner == own:  # only the attributes of its object
+                used.add((one.opname, str(one.argval)))
         return {
             kind: {name for op, name in used if op == f"LOAD_{kind}" and (f"STORE_{kind}", name) not in used}
             for kind in ("GLOBAL", "DEREF", "ATTR")
@@ -152,11 +157,9 @@ class Function:
         """The texts and numbers that it reads from global and enclosing variables, and from its object."""
         inner, names = typing.cast(Any, self._inner), self._read_names
         values = {name: inner.__globals__.get(name) for name in names["GLOBAL"]}
-        for name, cell in (
-            zip(inner.__code__.co_freevars, inner.__closure__ or (), strict=True) if names["DEREF"] else ()
-        ):
-            with contextlib.suppress(ValueError):  # it has no value yet
-                values[name] = cell.cell_contents if name in names["DEREF"] else None
+        for name in names["DEREF"]:
+            with contextlib.suppress(ValueError):  # it is the function's own, or has no value yet
+                values[name] = (inner.__closure__ or ())[inner.__code__.co_freevars.index(name)].cell_contents
         attributes = getattr(getattr(inner, "__self__", None), "__dict__", {})
         values |= {f"self.{name}": attributes.get(name) for name in names["ATTR"]} if attributes else {}
         return {name: value for name, value in values.items() if type(value) in (str, int, float, Decimal)}

@@ -93,13 +93,17 @@ class Server:
 class PostgreSql(Server):
     # The last two: a statement that cannot run in a transaction, and a procedure that commits.
     REFUSALS = ("25006", "25001", "2D000")
-    # A transaction also gets an id for locking rows, and sometimes for advancing a sequence.
+    # A transaction also gets an id for locking rows, and sometimes for advancing a sequence.  It gets none for
+    # writing to a foreign table.
     COUNT = """
-        select case when pg_catalog.txid_current_if_assigned() is null then 0 else (
+        select case when pg_catalog.txid_current_if_assigned() is null
+            and not exists (select from pg_catalog.pg_foreign_table) then 0 else (
             select coalesce(sum(1 + pg_stat_get_xact_tuples_inserted(relation)
                 + pg_stat_get_xact_tuples_updated(relation) + pg_stat_get_xact_tuples_deleted(relation)), 0)
             from pg_catalog.pg_locks
             where pid = pg_backend_pid() and locktype = 'relation' and mode not in ('AccessShareLock', 'RowShareLock')
+                and (pg_catalog.txid_current_if_assigned() is not null
+                    or relation in (select ftrelid from pg_catalog.pg_foreign_table))
                 and not exists (select from pg_catalog.pg_class c
                     where c.oid = relation and (relpersistence = 't' or relkind in ('S', 'i')))) end
     """
@@ -283,9 +287,10 @@ class Watch:
             return result
         scope.check_write(self.name)
         self.server.allow_writes()
-        result = send()
-        scope.record_write(self.name)
-        return result
+        try:
+            return send()
+        finally:  # a batch or a procedure that fails may have committed a part
+            scope.record_write(self.name)
 
     def _update(self, counts: Counts) -> None:
         if self._scope is not None and self._start is not None and counts.writes > self._start.writes:

@@ -25,7 +25,7 @@ from ._outbox import Pending
 from ._outbox_unlocked import ASSIGNMENTS, LOCKING_READ, get_assignments, watch_flushes
 from ._scope import log, warn_once
 from ._sqlalchemy_drops import check_last_detached, last_detached
-from ._sqlalchemy_internals import autoflush
+from ._sqlalchemy_internals import autoflush, has_begun
 
 T = TypeVar("T")
 
@@ -33,6 +33,8 @@ T = TypeVar("T")
 PENDING = "assent.outbox"
 # In Session.info: one of its transactions has ended.
 REUSED = "assent.outbox.reused"
+# In Session.info, the id of the exception whose handler has sent the messages.  It is not why the session ends.
+HANDLED = "assent.outbox.handled"
 # In Connection.info: its transaction has written nothing but messages.  As an execution option: the statement is ours.
 ONLY_MESSAGES = "assent_outbox_only"
 # In Connection.info, the statements of its transaction that have read with a lock.
@@ -152,10 +154,12 @@ def release_messages(session: Session, transaction: SessionTransaction) -> None:
     if not (pending := session.info.pop(PENDING, None)):
         return
     run_hook(pending, pending.after_end())
-    if decide(pending) and (pending.tables or pending.prepared) and sys.exc_info()[1] is None:
-        if is_reused and pending in lost:
+    error, handled = sys.exc_info()[1], session.info.pop(HANDLED, None)
+    if decide(pending) and (pending.tables or pending.prepared):
+        if error is None and is_reused and pending in lost:
             raise Error("INVALID", NOT_COMMITTED)
-        warn_once(NOT_COMMITTED)
+        if error is None or id(error) == handled:
+            warn_once(NOT_COMMITTED)
 
 
 @functools.lru_cache(maxsize=256)
@@ -199,14 +203,19 @@ class SessionSender:
     def get_pending(self) -> Pending:
         if PENDING not in self._session.info:
             created = self._session.info[PENDING] = Pending(self.database)
-            self._connection.info.setdefault(PENDING, []).append(created)
+            self._session.info[HANDLED] = id(sys.exc_info()[1])
             savepoint = self._find_savepoint()
             is_own = savepoint is not None or isinstance(self._session.get_bind(), Engine)
+            is_own = is_own or has_begun(self._session, self._connection)
             if is_own and id(self.database.connection) not in enlisted:
                 undecided[created] = weakref.finalize(self._session, report_loss, created)
                 if savepoint is not None:
                     savepoints[savepoint] = created
         pending: Pending = self._session.info[PENDING]
+        if pending not in (sent := self._connection.info.setdefault(PENDING, [])):  # or its connection has committed
+            if sent:  # the messages of all sessions keep their order
+                pending.unstamped, pending.keys = sent[0].unstamped, sent[0].keys
+            sent.append(pending)
         return pending
 
 

@@ -30,6 +30,12 @@ def restore_connect(session: Session, transaction: SessionTransaction) -> None:
     vars(transaction).pop("_connection_for_bind", None)
 
 
+def has_begun(session: Session, connection: Connection) -> bool:
+    """Whether the session ends the connection's transaction, as opposed to joining one of its caller."""
+    _, transaction, commits, _ = cast(Any, session.get_transaction())._connections[connection]
+    return bool(commits) and transaction is connection.get_transaction()
+
+
 def prepare_commit(transaction: SessionTransaction) -> None:
     """The first half of `Session.commit()`: `before_commit`, and flushes until nothing is left.
 
@@ -247,6 +253,8 @@ def check_methods() -> None:
     count_connections(QueuePool(cast(Any, object)))
     for name in {"_dbapi_connection", "_execution_options"} - set(Connection.__init__.__code__.co_names):
         raise AttributeError(f"Connection has no {name}")
+    if "_connections" not in SessionTransaction.__init__.__code__.co_names:
+        raise AttributeError("SessionTransaction has no _connections")
 
 
 def check_listeners() -> None:
