@@ -15,9 +15,12 @@ import assent.test.World;
 import jakarta.persistence.EntityManagerFactory;
 import java.sql.SQLException;
 import java.sql.Savepoint;
+import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.logging.Logger;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
@@ -32,8 +35,14 @@ import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.orm.jpa.DefaultJpaDialect;
+import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionStatus;
+import org.springframework.transaction.TransactionTimedOutException;
+import org.springframework.transaction.support.ResourceTransactionManager;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
 
 /** What an effect could do in a local transaction, it can do in Spring's. */
@@ -227,5 +236,62 @@ class GuardedCallTest {
             deliverTwice(source, (connection, call) -> World.add(source, account, 1));
         }
         assertEquals(1, World.balance(POSTGRESQL, account));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"hibernate, caught", "hibernate, listener", "jpa, caught", "jpa, listener", "hibernate, timeout", "jpa, timeout"})
+    void anEffectThatTheOrmCannotCommitFailsAndIsRepeated(String kind, String way) throws Exception {
+        int account = World.openAccount(POSTGRESQL);
+        DataSource source = World.plain(POSTGRESQL + (POSTGRESQL.contains("?") ? "&" : "?") + "options=-c%20lock_timeout=60s");
+        PlatformTransactionManager manager = kind.equals("hibernate") ? OutboxTest.createHibernateManager(source)
+                : new JpaTransactionManager(Transfers.createUnit(factory -> factory.setDataSource(source), Map.of()));
+        try (ConfigurableApplicationContext context = new SpringApplicationBuilder(StarterTest.Bare.class)
+                .properties("assent.nodes=" + World.NODES).initializers((GenericApplicationContext c) -> c.registerBean(
+                        PlatformTransactionManager.class, () -> manager)).run()) {
+            Map<String, String> headers = Map.of("id", UUID.randomUUID().toString());
+            assertThrows(SQLException.class, () -> Guard.unsigned(source).consumeMessage("call", headers::get, (own, call) -> {
+                World.add(source, account, 10);
+                spoilCommit(context.getBean(PlatformTransactionManager.class), way);
+            }));
+            assertTrue(Guard.unsigned(source).consumeMessage("call", headers::get, (own, call) -> World.add(source, account, 1)));
+        }
+        assertEquals(1, World.balance(POSTGRESQL, account));
+    }
+
+    private static void spoilCommit(PlatformTransactionManager manager, String way) {
+        if (way.equals("caught")) { // as Hibernate does before it throws
+            Object factory = ((ResourceTransactionManager) manager).getResourceFactory();
+            ((EntityManagerHolder) TransactionSynchronizationManager.getResource(factory)).getEntityManager().getTransaction()
+                    .setRollbackOnly();
+            return;
+        }
+        TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+            @Override
+            public void beforeCommit(boolean readOnly) {
+                if (way.equals("timeout")) {
+                    throw new TransactionTimedOutException("too late");
+                }
+                new TransactionTemplate(manager).executeWithoutResult(TransactionStatus::setRollbackOnly);
+            }
+        });
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"select 1", "update account set balance = balance where false"})
+    void aWriteWithAnotherManagerCausesAWarning(String sql) throws Exception {
+        List<String> warnings = new ArrayList<>();
+        Logger log = Logger.getLogger("assent.spring");
+        World.openAccount(POSTGRESQL);
+        try (ConfigurableApplicationContext context = StarterTest.start(OutboxTest.OwnPool.class, "assent.nodes=" + World.NODES,
+                "logging.level.assent.spring=warn", "assent.datasources.bank-b.url=" + MARIADB,
+                "assent.datasources.bank-b.username=assent", "assent.datasources.bank-b.password=" + World.PASSWORD)) {
+            log.setFilter(one -> warnings.add(one.getMessage() + Arrays.toString(one.getParameters())));
+            DataSource other = context.getBean("dataSource", DataSource.class);
+            deliverTwice(context.getBean("bank-b", DataSource.class), (connection, call) -> new TransactionTemplate(
+                    new JdbcTransactionManager(other)).executeWithoutResult(status -> new JdbcTemplate(other).execute(sql)));
+        } finally {
+            log.setFilter(null);
+        }
+        assertEquals(sql.startsWith("update"), warnings.toString().contains("another transaction manager"), warnings.toString());
     }
 }

@@ -631,11 +631,12 @@ class OutboxTest {
         }
     }
 
-    private static PlatformTransactionManager createHibernateManager(DataSource source) throws ReflectiveOperationException {
+    static PlatformTransactionManager createHibernateManager(DataSource source) throws ReflectiveOperationException {
         String name = "org.springframework.orm." + (SpringVersion.getVersion().startsWith("6.") ? "hibernate5" : "jpa.hibernate");
         Object builder = Class.forName(name + ".LocalSessionFactoryBuilder").getConstructor(DataSource.class).newInstance(source);
         return (PlatformTransactionManager) Class.forName(name + ".HibernateTransactionManager")
-                .getConstructor(SessionFactory.class).newInstance(((Configuration) builder).buildSessionFactory());
+                .getConstructor(SessionFactory.class).newInstance(((Configuration) builder).addAnnotatedClass(Account.class)
+                        .buildSessionFactory());
     }
 
     /** Returns whether the manager now has the outbox's listener, which Spring 6.0 lacks. */
@@ -673,6 +674,21 @@ class OutboxTest {
         }
         assertDelivered(1);
         assertEquals(1, World.balance(MARIADB, account));
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void theSendsWithinAnInnerManagerKeepTheirOrder(boolean isJpa) throws Exception {
+        DataSource source = World.plain(MARIADB);
+        CLIENT.post("/resource/bank-b/outbox/create", Map.of());
+        Outbox outbox = new Outbox(CLIENT, "bank-b", source);
+        commit(isJpa ? new JpaTransactionManager(Transfers.createUnit(f -> f.setDataSource(source), Map.of()))
+                : new JdbcTransactionManager(source), () -> {
+                    outbox.send(url, key, 1);
+                    commit(new JdbcTransactionManager(World.plain(POSTGRESQL)), () -> outbox.send(url, key, 2));
+                    outbox.send(url, key, 3);
+                });
+        assertDelivered(1, 2, 3);
     }
 
     /** As a {@code @Transactional} method does that a transactional event listener calls. Spring 6.0 has no hook for it. */

@@ -27,6 +27,10 @@ final class ScriptedResource implements InvocationHandler {
         current = null;
     }
 
+    void changeError(int errorCode) {
+        code = errorCode;
+    }
+
     /** Work that is neither prepared nor committed counts as undone. */
     String state() {
         return state;

@@ -23,6 +23,7 @@ import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
+import org.springframework.transaction.support.ResourceTransactionManager;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ReflectionUtils;
@@ -42,7 +43,7 @@ final class SpringTransaction {
         }
     };
     private static final String ROLLBACK_ONLY = "the guard's transaction is marked as rollback-only, as after a caught "
-            + "exception of a @Transactional method";
+            + "exception of a @Transactional method or of the ORM";
     /** The guard's result is a statement about what has been committed, so it cannot wait for an enclosing transaction. */
     private static final TransactionDefinition DEFINITION =
             new DefaultTransactionDefinition(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
@@ -162,7 +163,7 @@ final class SpringTransaction {
      */
     private static void discardChanges(Object holder) {
         Object manager = invoke(holder, "getEntityManager");
-        if (manager == null || !Boolean.TRUE.equals(invoke(manager, "isOpen"))) {
+        if (!isTrue(manager, "isOpen")) {
             return;
         }
         try {
@@ -181,9 +182,20 @@ final class SpringTransaction {
         invoke(manager, "clear");
     }
 
-    /** Null if it has no such method. */
+    /** The {@code EntityTransaction} of a JPA or Hibernate manager, or null. */
+    private static Object findOrmTransaction(PlatformTransactionManager manager) {
+        Object holder = manager instanceof ResourceTransactionManager local && !(manager instanceof DataSourceTransactionManager)
+                ? TransactionSynchronizationManager.getResource(local.getResourceFactory()) : null;
+        return invoke(invoke(holder, "getEntityManager"), "getTransaction");
+    }
+
+    private static boolean isTrue(Object target, String getter) {
+        return Boolean.TRUE.equals(invoke(target, getter));
+    }
+
+    /** Null if it is null or has no such method. */
     private static Object invoke(Object target, String name) {
-        Method method = ReflectionUtils.findMethod(target.getClass(), name);
+        Method method = target == null ? null : ReflectionUtils.findMethod(target.getClass(), name);
         return method != null && method.trySetAccessible() ? ReflectionUtils.invokeMethod(method, target) : null;
     }
 
@@ -206,12 +218,17 @@ final class SpringTransaction {
     private static void commit(PlatformTransactionManager manager, TransactionStatus status, DataSource source)
             throws SQLException {
         AtomicBoolean committed = new AtomicBoolean();
+        Object orm = findOrmTransaction(manager);
         if (TransactionSynchronizationManager.isSynchronizationActive()) {
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-                /** Spring asks only before the callbacks. Its JDBC manager would commit, and then report a rollback. */
+                /**
+                 * Spring asks only before the callbacks. Its JDBC and Hibernate managers would commit, and then report a
+                 * rollback. The latter also reports a commit if Hibernate rolls back instead.
+                 */
                 @Override
                 public void beforeCommit(boolean readOnly) {
-                    if (manager instanceof DataSourceTransactionManager && status.isRollbackOnly()) {
+                    if (!(manager instanceof JtaTransactionManager) && status.isRollbackOnly()
+                            || isTrue(orm, "isActive") && isTrue(orm, "getRollbackOnly")) {
                         throw new IllegalStateException(ROLLBACK_ONLY);
                     }
                 }
@@ -222,13 +239,15 @@ final class SpringTransaction {
                     return HIGHEST_PRECEDENCE;
                 }
 
-                /** After a callback's {@code TransactionException}, that manager only restores auto-commit, which commits. */
+                /** After a callback's {@code TransactionException}, the JDBC manager would commit, and that of JPA never end. */
                 @Override
                 public void afterCompletion(int outcome) {
                     committed.set(outcome == STATUS_COMMITTED);
                     if (!committed.get() && manager instanceof DataSourceTransactionManager
                             && TransactionSynchronizationManager.getResource(source) instanceof ConnectionHolder holder) {
                         LocalTransaction.rollBack(holder.getConnection(), new SQLException("the commit has failed"));
+                    } else if (!committed.get() && isTrue(orm, "isActive")) {
+                        invoke(orm, "rollback");
                     }
                 }
             });

@@ -119,6 +119,11 @@ final class Branch {
         }
     }
 
+    /** After a repeated commit, {@code XAER_NOTA} more likely shows that an earlier one has succeeded. */
+    boolean hasFailedForGood() {
+        return errorCode() == XAException.XAER_RMERR && hasVanished();
+    }
+
     /** The error of the last {@link #finish}, or null. */
     Exception error() {
         return error;

@@ -74,7 +74,7 @@ final class Recovery {
         }
     }
 
-    /** Asks the cluster and does what it says. Returns false if the branch is still prepared. */
+    /** Asks the cluster and does what it says. Returns false if the resource still lists the branch. */
     private boolean finish(Branch branch) {
         JsonNode answer;
         try {
@@ -90,12 +90,17 @@ final class Recovery {
             return false;
         }
         Ending ending = branch.finish(decision.equals("COMMIT"));
+        if (decision.equals("COMMIT") && ending == Ending.PENDING && branch.hasFailedForGood()) {
+            ending = Ending.UNVERIFIED;
+        }
         AssentJta.LOG.log(ending == Ending.AS_DECIDED ? Level.INFO : Level.WARNING, "{0} of {1}: {2}", decision, branch,
                 ending == Ending.AS_DECIDED ? "done" : ending + ", " + branch.error());
         if (ending == Ending.PENDING) {
             return false;
         }
-        if (ending != Ending.AS_DECIDED && !answer.path("presumed").asBoolean()) {
+        if (ending != Ending.AS_DECIDED && answer.path("presumed").asBoolean()) {
+            return false; // the cluster has no branch to flag, so the resource keeps the only record
+        } else if (ending != Ending.AS_DECIDED) {
             branch.report(client, answer.path("xid").asText(), answer.path("branch").asText(), ending);
         }
         branch.forgetAfter(branch.error());

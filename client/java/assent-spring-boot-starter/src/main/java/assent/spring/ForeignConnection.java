@@ -130,6 +130,9 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         String sql = Jdbc.findSql(prepared, args);
         LocalScope scope = !outside && TransactionSynchronizationManager.isSynchronizationActive() ? LocalScope.find() : null;
         pools.unguardedWrites().guardedWork().noteConnection(outside ? null : this);
+        if (!outside) {
+            pools.checkLocalStatement(name, sql);
+        }
         Execution checked = () -> watch.execute(outside && pools.isInScope() ? this : null, pools.workerWrites(), null, method,
                 sql, () -> Jdbc.forward(statement, method, args));
         try {

@@ -3,9 +3,11 @@ package assent.spring;
 import assent.client.AssentClient;
 import assent.client.internal.CallThreads;
 import assent.client.internal.GuardScope;
+import assent.client.internal.OwnSql;
 import assent.jta.AssentJta;
 import assent.jta.internal.EscapeLog;
 import assent.jta.internal.Framework;
+import assent.jta.internal.Jdbc;
 import assent.jta.internal.WorkerWrites;
 import assent.jta.internal.WriteRule;
 import java.lang.System.Logger.Level;
@@ -162,6 +164,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         boolean outside = TransactionSynchronizationManager.isSynchronizationActive()
                 ? isInJta() || GuardScope.isOpen() && !isGeneratingId() : isHikari && isInJta() && !isBeginningTransaction();
         boolean hasLocalManager = jta != null && jta.framework() instanceof SpringFramework spring && spring.hasLocalManager();
+        hasLocalManager |= isHikari && isInLibraryTransaction();
         boolean mayHaveMessages = isHikari && (hasOutbox || CallThreads.isListener());
         if (!outside && !hasLocalManager && !mayHaveMessages && !workerWrites.watchesThread() && !unguardedWrites.watchesThread()
                 || connection.isWrapperFor(Framework.Tracked.class)) {
@@ -183,6 +186,18 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
 
     private boolean isInJta() {
         return jta != null && jta.isActive();
+    }
+
+    private boolean isInLibraryTransaction() {
+        return jta != null && jta.isLibraryTransaction();
+    }
+
+    /** The statement is in a transaction of a local manager. An inner guard has rows of its own. */
+    void checkLocalStatement(String name, String sql) {
+        if (isInLibraryTransaction() && Jdbc.startsWithWrite(sql) && OwnSql.find() == null && !GuardScope.isOpen()
+                && !isGeneratingId()) {
+            unguardedWrites.warnOfOtherManager(name);
+        }
     }
 
     boolean isInScope() {

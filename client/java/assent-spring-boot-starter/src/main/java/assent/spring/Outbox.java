@@ -14,6 +14,7 @@ import jakarta.transaction.Synchronization;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.IdentityHashMap;
 import java.util.Map;
 import java.util.function.Function;
 import javax.sql.DataSource;
@@ -53,6 +54,8 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     private final JdbcTemplate jdbc;
     private final DoubtPolicy doubts = new DoubtPolicy(LOG);
     private final PayloadCheck payloads = new PayloadCheck(doubts);
+    /** By connection holder, the hooks of a transaction within which another manager has begun one. */
+    private final ThreadLocal<Map<Object, Hooks>> suspended = ThreadLocal.withInitial(IdentityHashMap::new);
     private volatile ApplicationContext context;
     /** Of another vendor, which enlists connections by itself. */
     private volatile boolean hasJtaManager;
@@ -161,6 +164,10 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
             doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a message is sent while another data source "
                     + "has a transaction, and is delivered even if that one rolls back. Use an outbox of that database");
         }
+        Hooks enclosing = suspended.get().get(TransactionSynchronizationManager.getResource(dataSource));
+        if (enclosing != null && !enclosing.completing) { // one batch keeps the order of a transaction's sends
+            return enclosing;
+        }
         LocalScope.find().watchCommit(doubts, "a transaction with a message", false);
         Hooks hooks = new Hooks();
         TransactionSynchronizationManager.registerSynchronization(hooks);
@@ -213,6 +220,18 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
 
         boolean isOf(Outbox outbox) {
             return outbox == Outbox.this;
+        }
+
+        @Override
+        public void suspend() {
+            if (TransactionSynchronizationManager.getResource(dataSource) instanceof ConnectionHolder holder) {
+                suspended.get().put(holder, this);
+            }
+        }
+
+        @Override
+        public void resume() {
+            suspended.get().values().remove(this);
         }
 
         void watchLocks(Object key) {

@@ -71,6 +71,11 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         return guardedWork;
     }
 
+    void warnOfOtherManager(String pool) {
+        doubts.warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, "a step, an effect of the guard or a joined request writes to '"
+                + pool + "' with another transaction manager. That write stays after a failure, and a retry repeats it");
+    }
+
     boolean watchesThread() {
         return HandlerWatch.CURRENT.get() != HandlerWatch.NONE || GuardScope.isSuspended() || guardedWork.watchesThread();
     }
