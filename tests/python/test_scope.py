@@ -545,13 +545,17 @@ def test_a_write_of_a_thread_on_the_connection_of_a_failed_block_is_logged(postg
     assert postgresql.balance(account) == 1
 
 
-def test_a_batch_that_fails_in_autocommit_is_flagged(assent_client, postgresql):
+@pytest.mark.parametrize("is_batch", [False, True])
+def test_a_batch_that_fails_in_autocommit_is_flagged(assent_client, postgresql, is_batch):
     engine = sqlalchemy.create_engine("postgresql+psycopg2://", isolation_level="AUTOCOMMIT",
                                       creator=lambda: psycopg2.connect(postgresql.dsn), poolclass=sqlalchemy.NullPool)
     name = secrets.token_hex(8)
     with pytest.raises(sqlalchemy.exc.IntegrityError), assent_client.transaction() as tx, engine.connect() as connection:
-        connection.exec_driver_sql("insert into account values (%s, 1)", [(name,), (name,)])
-    assert (assent_client.state(tx.xid).outcome, postgresql.balance(name)) == ("HEURISTIC", 1)
+        if is_batch:
+            connection.exec_driver_sql("insert into account values (%s, 1)", [(name,), (name,)])
+        connection.exec_driver_sql("insert into account values (%s, 1), (%s, 1)", (name, name))
+    assert assent_client.state(tx.xid).outcome == "HEURISTIC" * is_batch
+    assert len(postgresql.run("select 1 from account where id = %s", [name])) == is_batch
 
 
 def test_a_write_to_a_foreign_table_is_refused(assent_client, postgresql):

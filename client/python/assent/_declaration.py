@@ -253,7 +253,8 @@ class Declaration:
                 if (first := self._inputs[op].setdefault(name, value)) is not value and first != value:
                     warn_once(
                         f"{callback.name} reads {name}, which changes while the service runs, so it may get another "
-                        f"value than the step {self.name} had: pass the value as an argument"
+                        f"value than the step {self.name} had: pass it as an argument, or read it through a function "
+                        "if it is meant to be current"
                     )
 
     def check_context(self, listed: Container[str]) -> None:

@@ -241,9 +241,15 @@ def send_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **optio
         scope.call_at_end(wrapper, functools.partial(stop_watching, wrapper))
         args = tuple(list(arg) if isinstance(arg, Iterator) else arg for arg in args)  # they may be sent twice
     is_autocommit = wrapper.autocommit and not wrapper.in_atomic_block
+    is_batch = getattr(execute, "__name__", "") == "_executemany"
     with wrapper.wrap_database_errors:
         return (watch or create_watch(wrapper)).run_statement(
-            scope, is_autocommit, next(iter(args), ""), cursor.cursor, lambda: execute(cursor, *args, **options)
+            scope,
+            is_autocommit,
+            next(iter(args), ""),
+            cursor.cursor,
+            lambda: execute(cursor, *args, **options),
+            is_batch,
         )
 
 

@@ -225,7 +225,7 @@ class Watch:
         self._has_written = False
 
     def run_statement(
-        self, scope: Scope | None, is_autocommit: bool, sql: object, cursor: Any, send: Callable[[], T]
+        self, scope: Scope | None, is_autocommit: bool, sql: object, cursor: Any, send: Callable[[], T], is_batch: bool
     ) -> T:
         """`scope` is None for a statement that is not watched.  `send` may be called twice."""
         # A BEGIN cannot run within our own transaction.
@@ -237,7 +237,8 @@ class Watch:
             self._update(self.server.count())
             self._start = None
         if scope is not None and commits_alone and (scope.is_strict or not self.server.COUNTS_COMMITS):
-            return self._run_alone(scope, cursor, send)
+            has_parts = is_batch or (isinstance(sql, str) and read_start(sql, 4).startswith(("call", "do")))
+            return self._run_alone(scope, cursor, send, has_parts)
         self.server.allow_writes()
         if scope is None:
             return send()
@@ -264,7 +265,8 @@ class Watch:
         """Watch a connection whose statements are not seen, until `check_commit()`."""
         self._scope, self._start = scope, self.server.count()
 
-    def _run_alone(self, scope: Scope, cursor: Any, send: Callable[[], T]) -> T:
+    def _run_alone(self, scope: Scope, cursor: Any, send: Callable[[], T], has_parts: bool) -> T:
+        """With `has_parts`, a statement that fails may have committed some of them."""
         try:
             with self.server.forbid_writes():
                 result = send()
@@ -288,9 +290,13 @@ class Watch:
         scope.check_write(self.name)
         self.server.allow_writes()
         try:
-            return send()
-        finally:  # a batch or a procedure that fails may have committed a part
-            scope.record_write(self.name)
+            result = send()
+        except BaseException as error:
+            if has_parts or read_error_code(error) is None:  # the server may not have refused it
+                scope.record_write(self.name)
+            raise
+        scope.record_write(self.name)
+        return result
 
     def _update(self, counts: Counts) -> None:
         if self._scope is not None and self._start is not None and counts.writes > self._start.writes:

@@ -33,7 +33,7 @@ T = TypeVar("T")
 PENDING = "assent.outbox"
 # In Session.info: one of its transactions has ended.
 REUSED = "assent.outbox.reused"
-# In Session.info, the id of the exception whose handler has sent the messages.  It is not why the session ends.
+# In Session.info, the exception whose handler has sent the messages.  It is not why the session ends.
 HANDLED = "assent.outbox.handled"
 # In Connection.info: its transaction has written nothing but messages.  As an execution option: the statement is ours.
 ONLY_MESSAGES = "assent_outbox_only"
@@ -158,7 +158,7 @@ def release_messages(session: Session, transaction: SessionTransaction) -> None:
     if decide(pending) and (pending.tables or pending.prepared):
         if error is None and is_reused and pending in lost:
             raise Error("INVALID", NOT_COMMITTED)
-        if error is None or id(error) == handled:
+        if error is None or error is handled:
             warn_once(NOT_COMMITTED)
 
 
@@ -203,7 +203,7 @@ class SessionSender:
     def get_pending(self) -> Pending:
         if PENDING not in self._session.info:
             created = self._session.info[PENDING] = Pending(self.database)
-            self._session.info[HANDLED] = id(sys.exc_info()[1])
+            self._session.info[HANDLED] = sys.exc_info()[1]
             savepoint = self._find_savepoint()
             is_own = savepoint is not None or isinstance(self._session.get_bind(), Engine)
             is_own = is_own or has_begun(self._session, self._connection)
