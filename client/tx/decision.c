@@ -167,25 +167,27 @@ static bool includes_names(const char *own, const char *wanted)
     return true;
 }
 
-/* Only then can this process see that no branch is left.  A decision of a library before 0.4 lists none. */
-static bool has_resources_of(const struct tx_manager *m, const char *gtrid)
+/* Only a process with all resources of a decision can see that no branch is left.  A decision of a library
+ * before 0.4 lists none. */
+static int check_resources(const struct tx_manager *m, const char *gtrid, bool *has_all)
 {
     struct assent_request *request = assent_request_query("txn");
     struct assent_reply reply;
     char own[LIST_BYTES], *wanted = NULL;
-    if (request != NULL && assent_request_text(request, "xid", gtrid) == ASSENT_OK) {
-        if (assent_call(m->client, request, LIST_MS, &reply) == ASSENT_OK)
+    int rc = request != NULL ? assent_request_text(request, "xid", gtrid) : ASSENT_NOMEM;
+    if (rc == ASSENT_OK) {
+        if ((rc = assent_call(m->client, request, LIST_MS, &reply)) == ASSENT_OK)
             wanted = assent_value_json(assent_value_get(reply.data, "data"));
         assent_reply_close(&reply);
     }
     assent_request_close(request);
     list_resources(m, own);
-    const bool has_all = wanted != NULL && includes_names(own, wanted);
+    *has_all = wanted != NULL && includes_names(own, wanted);
     free(wanted);
-    return has_all;
+    return rc;
 }
 
-/* One page is enough: what is left is found the next time. */
+/* It reads one page.  A decision that stays open is harmless. */
 bool assent_tx_decisions(const struct tx_manager *m, void (*found)(void *data, const char *gtrid), void *data)
 {
     struct assent_request *request = assent_request_query("txn_list");
@@ -204,7 +206,9 @@ bool assent_tx_decisions(const struct tx_manager *m, void (*found)(void *data, c
         char gtrid[MAXGTRIDSIZE + 1];
         if (xid.size < sizeof gtrid) {
             snprintf(gtrid, sizeof gtrid, "%.*s", (int)xid.size, (const char *)xid.base);
-            if (has_resources_of(m, gtrid))
+            bool has_all = false;
+            rc = check_resources(m, gtrid, &has_all);
+            if (has_all)
                 found(data, gtrid);
         }
     }

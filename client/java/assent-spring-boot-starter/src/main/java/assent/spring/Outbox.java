@@ -212,6 +212,8 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         private final OutboxWriter.Batch batch = writer.batch();
         /** Whether its method has joined a transaction that has ended, as in a transactional event listener. */
         private boolean isLate = HAS_LISTENERS && OutboxCommits.hasEnded(dataSource);
+        /** Whether its first send is known to precede the commit of its connection. */
+        private final boolean isInTime = HAS_LISTENERS && OutboxCommits.isOpen(dataSource);
         private OutboxLocks locks;
         private boolean scheduled;
         /** Whether the JDBC manager's listener stamps the rows. */
@@ -326,7 +328,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         @Override
         public void afterCompletion(int status) {
             if (status == STATUS_COMMITTED && !completing && OpenManagers.findOwner(dataSource) == null) {
-                if (!(HAS_LISTENERS && OutboxCommits.isOpen(dataSource)) && commitLateRows()) {
+                if (!isInTime && commitLateRows()) {
                     doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a message is sent after a commit, so "
                             + "it commits separately, with whatever else is open on its connection. Send it before the commit");
                 }
