@@ -3,7 +3,7 @@ include(GNUInstallDirs)
 # libassent: everything in one library, the codec of common/ included, so that a program links one file.
 add_library(assent_client_objects OBJECT
     lib/client.c lib/options.c lib/link.c lib/transport.c lib/retry.c lib/session.c lib/tso.c
-    lib/survey.c lib/history.c lib/move.c
+    lib/survey.c lib/history.c lib/move.c lib/deadlines.c lib/responses.c lib/session_commands.c
     lib/request.c lib/value.c lib/blocking.c lib/clocks.c lib/transactions.c lib/modes.c lib/freezes.c)
 set(objects $<TARGET_OBJECTS:assent_client_objects> $<TARGET_OBJECTS:assent_codec> $<TARGET_OBJECTS:assent_pure>
     $<TARGET_OBJECTS:assent_tls>)

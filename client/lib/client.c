@@ -25,11 +25,6 @@
 #define BATCH_BYTES         (256u << 10) /* handed to the socket at once */
 #define CALL_BYTES_OVERHEAD 64           /* format, type, session, frame around the arguments */
 
-static struct call *call_of(struct ring *member)
-{
-    return (struct call *)(void *)((char *)member - offsetof(struct call, ring));
-}
-
 uint64_t client_now(const struct assent_async *c)
 {
     return uv_now(c->loop);
@@ -40,52 +35,6 @@ uint64_t client_next_id(struct assent_async *c, uint32_t slot)
     return ++c->generation << ID_SLOT_BITS | slot;
 }
 
-/* ---- deadlines: a binary heap ---- */
-
-static void heap_put(struct assent_async *c, uint32_t at, struct call *call)
-{
-    c->heap[at] = call;
-    call->heap_at = at;
-}
-
-static void heap_up(struct assent_async *c, struct call *call)
-{
-    uint32_t at = call->heap_at;
-    while (at > 0 && c->heap[(at - 1) / 2]->deadline_ms > call->deadline_ms) {
-        heap_put(c, at, c->heap[(at - 1) / 2]);
-        at = (at - 1) / 2;
-    }
-    heap_put(c, at, call);
-}
-
-static void heap_down(struct assent_async *c, struct call *call, uint32_t n)
-{
-    uint32_t at = call->heap_at;
-    for (;;) {
-        uint32_t child = 2 * at + 1;
-        if (child >= n)
-            break;
-        if (child + 1 < n && c->heap[child + 1]->deadline_ms < c->heap[child]->deadline_ms)
-            child++;
-        if (c->heap[child]->deadline_ms >= call->deadline_ms)
-            break;
-        heap_put(c, at, c->heap[child]);
-        at = child;
-    }
-    heap_put(c, at, call);
-}
-
-static void heap_remove(struct assent_async *c, struct call *call, uint32_t n)
-{
-    struct call *last = c->heap[n - 1];
-    c->heap[n - 1] = NULL;
-    if (last != call) {
-        heap_put(c, call->heap_at, last);
-        heap_up(c, last);
-        heap_down(c, last, n - 1);
-    }
-}
-
 /* ---- a call's life ---- */
 
 static size_t call_bytes(const struct call *call)
@@ -93,7 +42,7 @@ static size_t call_bytes(const struct call *call)
     return sizeof *call + call->args_size;
 }
 
-static struct ring *queue_of(struct assent_async *c, const struct call *call)
+struct ring *client_get_queue(struct assent_async *c, const struct call *call)
 {
     switch (call->kind) {
     case CALL_COMMAND:
@@ -131,7 +80,7 @@ int client_start(struct assent_async *c, const struct call *template, struct ass
     heap_up(c, call);
     c->pending_bytes += call_bytes(call);
     c->stats.calls++;
-    ring_append(queue_of(c, call), &call->ring);
+    ring_append(client_get_queue(c, call), &call->ring);
     if (c->pending == 1 && c->link.transport != NULL)
         transport_hold(c->link.transport, true);
     client_wake(c);
@@ -191,9 +140,9 @@ static bool precedes(const struct call *other, const struct call *call)
 }
 
 /* Put a call that was on the wire back in front of its queue.  Commands keep their order. */
-static void requeue(struct assent_async *c, struct call *call, int code)
+void client_requeue(struct assent_async *c, struct call *call, int code)
 {
-    struct ring *queue = queue_of(c, call), *previous = queue;
+    struct ring *queue = client_get_queue(c, call), *previous = queue;
     ring_remove(&call->ring);
     while (call->kind == CALL_COMMAND && previous->next != queue && precedes(call_of(previous->next), call))
         previous = previous->next;
@@ -203,7 +152,7 @@ static void requeue(struct assent_async *c, struct call *call, int code)
     c->stats.resent++;
 }
 
-static bool repeatable(const struct call *call)
+bool client_can_repeat(const struct call *call)
 {
     return call->kind != CALL_COMMAND || call->sequence != 0;
 }
@@ -214,8 +163,8 @@ void client_requeue_all(struct assent_async *c)
     ring_init(&lost);
     while (!ring_empty(&c->sent)) { /* newest first, so that the oldest ends in front */
         struct call *call = call_of(c->sent.prev);
-        if (repeatable(call)) {
-            requeue(c, call, call->last_code);
+        if (client_can_repeat(call)) {
+            client_requeue(c, call, call->last_code);
             call->uncertain |= call->kind == CALL_COMMAND;
         } else {
             ring_remove(&call->ring);
@@ -247,7 +196,7 @@ static int deadline_code(const struct assent_async *c, const struct call *call)
     return call->last_code != 0 ? call->last_code : c->link.why;
 }
 
-static void refuse_earlier_work(struct assent_async *c, struct call *call)
+void client_refuse_earlier_work(struct assent_async *c, struct call *call)
 {
     struct assent_reply reply;
     reply_from_code(&reply, ASSENT_FOREIGN);
@@ -260,27 +209,11 @@ static void expire(struct assent_async *c, uint64_t now_ms)
 {
     while (c->pending > 0 && c->heap[0]->deadline_ms <= now_ms) {
         if (c->heap[0]->is_refused) {
-            refuse_earlier_work(c, c->heap[0]);
+            client_refuse_earlier_work(c, c->heap[0]);
             continue;
         }
         c->stats.timeouts++;
         client_fail(c, c->heap[0], deadline_code(c, c->heap[0]));
-    }
-}
-
-/* ---- the session ---- */
-
-/* Leave the session.  Commands that were certainly not carried out under it may use the
- * next one. */
-static void session_drop(struct assent_async *c)
-{
-    c->session.state = SESSION_ABSENT;
-    for (struct ring *m = c->commands.next; m != &c->commands; m = m->next) {
-        struct call *call = call_of(m);
-        if (call->sequence != 0 && !call->uncertain) {
-            session_answered(&c->session, call->client, call->sequence);
-            call->sequence = 0;
-        }
     }
 }
 
@@ -326,61 +259,6 @@ static bool is_earlier_work(const struct assent_async *c, const struct call *cal
     const bool resolves = call->kind == CALL_COMMAND && call->type == COMMAND_TXN_RESOLVE;
     return history_is_earlier(&c->history, call->xid_hash) ||
            (resolves && !history_is_current(&c->history, call->xid_hash));
-}
-
-static void session_ask(struct assent_async *c, struct codec_writer *w)
-{
-    const struct command_session none = {.kind = SESSION_NONE};
-    codec_writer_reset(&c->scratch);
-    command_begin(&c->scratch, COMMAND_SESSION_OPEN, &none, 1);
-    codec_uint(&c->scratch, c->options.session_ttl_ms);
-    c->session.state = SESSION_OPENING;
-    c->session.open_id = client_next_id(c, ID_SLOT_OPEN);
-    size_t mark = frame_open(w, FRAME_COMMAND, c->session.open_id, 1);
-    codec_bin_written(w, &c->scratch);
-    frame_close(w, mark);
-}
-
-static void session_refused(struct assent_async *c, int code)
-{
-    c->session.state = SESSION_ABSENT;
-    struct ring waiting;
-    ring_init(&waiting);
-    while (!ring_empty(&c->commands)) { /* take them away first, because callbacks may call again */
-        struct ring *member = c->commands.next;
-        ring_remove(member);
-        ring_append(&waiting, member);
-    }
-    while (!ring_empty(&waiting))
-        client_fail(c, call_of(waiting.next), code);
-}
-
-static void session_opened(struct assent_async *c, const struct assent_reply *reply)
-{
-    uint64_t client = assent_value_uint(assent_value_get(reply->data, "client"));
-    if (reply->code != ASSENT_OK || client == 0) {
-        session_refused(c, reply->code != ASSENT_OK ? reply->code : ASSENT_PROTOCOL);
-        return;
-    }
-    session_begin(&c->session, client, client_now(c));
-    c->stats.sessions_opened++;
-}
-
-/* Give the command its place.  False: it has to wait, for a session or for room in it. */
-static bool session_place(struct assent_async *c, struct call *call, struct codec_writer *w)
-{
-    struct session *s = &c->session;
-    if (call->sequence != 0 || c->options.no_session)
-        return true;
-    if (s->state == SESSION_READY && client_now(c) - s->used_ms > c->options.session_ttl_ms / 2)
-        session_drop(c); /* it may have expired meanwhile; nothing of this call is in it yet */
-    if (s->state == SESSION_ABSENT)
-        session_ask(c, w);
-    if (s->state != SESSION_READY || !session_has_room(s))
-        return false;
-    call->client = s->client;
-    call->sequence = session_take(s);
-    return true;
 }
 
 /* ---- sending ---- */
@@ -462,157 +340,6 @@ void client_pump(struct assent_async *c)
     }
 }
 
-/* ---- answers ---- */
-
-static void be_patient(struct assent_async *c)
-{
-    if (client_now(c) >= c->hold_until_ms) /* one step for all answers of a burst */
-        c->hold_until_ms = client_now(c) + retry_backoff_next(&c->patience);
-}
-
-/* Decide what follows from FAILED for one call, or for SESSION_OPEN, and tell the link. */
-static enum retry_action judge(struct assent_async *c, int code, bool again, struct assent_bytes leader)
-{
-    enum retry_action action = retry_decide(code, again);
-    if (action == RETRY_ELSEWHERE && code == ASSENT_NO_LEADER && leader.size > 0 &&
-        leader.size == strlen(c->link.address) && memcmp(leader.base, c->link.address, leader.size) == 0)
-        action = RETRY_HERE; /* it leads, but has no committed entry of its term yet */
-    if (action == RETRY_HERE)
-        be_patient(c);
-    else if (action == RETRY_ELSEWHERE)
-        link_redirect(c, leader);
-    return action;
-}
-
-/* Handle the refusals of a namespace that moves.  False: the call is still to be finished with `code`. */
-static bool handle_move(struct assent_async *c, struct call *call, int code)
-{
-    if (code != ASSENT_NAMESPACE_CLOSED && code != ASSENT_NAMESPACE_MOVED)
-        return false;
-    if (call->uncertain) { /* the refusal may have preceded the lookup of a stored reply */
-        c->body = (struct assent_bytes){NULL, 0};
-        client_fail(c, call, ASSENT_UNKNOWN_OUTCOME);
-        return true;
-    }
-    if (code == ASSENT_NAMESPACE_MOVED) {
-        move_follow(c, call);
-        return false;
-    }
-    if (call->sequence != 0) /* the session has stored the refusal */
-        session_answered(&c->session, call->client, call->sequence);
-    call->sequence = 0;
-    requeue(c, call, code);
-    ring_remove(&call->ring);
-    ring_append(queue_of(c, call), &call->ring); /* behind the calls that hold places in the session */
-    be_patient(c);
-    return true;
-}
-
-static void call_failed(struct assent_async *c, struct call *call, int code, struct assent_bytes leader)
-{
-    if (handle_move(c, call, code))
-        return;
-    enum retry_action action = judge(c, code, repeatable(call), leader);
-    if (action == RETRY_SURFACE) {
-        client_fail(c, call, code);
-        return;
-    }
-    bool may_have_run = assent_error_retry(code) == ASSENT_RETRY_SAME_ID;
-    requeue(c, call, code);
-    call->uncertain |= may_have_run && call->kind == CALL_COMMAND;
-}
-
-static void call_answered(struct assent_async *c, struct call *call, struct assent_reply *reply)
-{
-    if (handle_move(c, call, reply->code))
-        return;
-    link_proved(c);
-    if (call->sequence != 0 && call->client == c->session.client) {
-        if (reply->code == ASSENT_SESSION_EXPIRED) {
-            c->stats.sessions_expired += c->session.state == SESSION_READY;
-            session_drop(c);
-        } else {
-            c->session.used_ms = client_now(c);
-        }
-    }
-    if (reply->code == ASSENT_TXN_NOT_FOUND && call->xid_hash != 0 && history_has_forgotten(&c->history) &&
-        !history_is_current(&c->history, call->xid_hash))
-        refuse_earlier_work(c, call);
-    else
-        client_finish(c, call, reply);
-}
-
-static void frame_result(struct assent_async *c, uint32_t slot, uint64_t id, const struct codec_node *list)
-{
-    struct assent_reply reply;
-    bool good = reply_from_result(&reply, list, c->detail, sizeof c->detail);
-    if (!good) {
-        c->stats.frames_refused++;
-        reply_from_code(&reply, ASSENT_PROTOCOL);
-    }
-    if (slot == ID_SLOT_OPEN) {
-        if (c->session.state == SESSION_OPENING && c->session.open_id == id)
-            session_opened(c, &reply);
-    } else if (slot < c->options.inflight_max && c->slots[slot] != NULL) {
-        struct call *call = c->slots[slot];
-        if (!call->on_wire || call->id != id || call->kind == CALL_TSO)
-            return;
-        if (!good && call->kind == CALL_COMMAND)
-            reply_from_code(&reply, ASSENT_UNKNOWN_OUTCOME);
-        call_answered(c, call, &reply);
-    }
-}
-
-static void frame_failed(struct assent_async *c, uint32_t slot, uint64_t id, const struct codec_node *list)
-{
-    uint64_t number = codec_as_uint(codec_at(list, 2));
-    int code = number == 0 || number > 0xffff ? ASSENT_PROTOCOL : (int)number;
-    struct assent_bytes leader = codec_as_bytes(codec_at(list, 4));
-    link_trouble(c, code, codec_as_bytes(codec_at(list, 3)));
-    if (slot == ID_SLOT_OPEN) {
-        if (c->session.state == SESSION_OPENING && c->session.open_id == id) {
-            c->session.state = SESSION_ABSENT;
-            if (judge(c, code, true, leader) == RETRY_SURFACE)
-                session_refused(c, code);
-        }
-    } else if (slot >= ID_SLOT_TSO && slot < ID_SLOT_TSO + TSO_FRAMES_MAX) {
-        (void)judge(c, code, true, leader);
-        tso_failed(c, slot - ID_SLOT_TSO, id, code);
-    } else if (slot < c->options.inflight_max && c->slots[slot] != NULL) {
-        struct call *call = c->slots[slot];
-        if (call->on_wire && call->id == id && call->kind != CALL_TSO)
-            call_failed(c, call, code, leader);
-    }
-}
-
-static void frame_tso(struct assent_async *c, uint32_t slot, uint64_t id, const struct codec_node *list)
-{
-    uint64_t first = codec_as_uint(codec_at(list, 2)), count = codec_as_uint(codec_at(list, 3));
-    if (slot < ID_SLOT_TSO || slot >= ID_SLOT_TSO + TSO_FRAMES_MAX)
-        return;
-    if (first == 0 || count == 0 || count > ASSENT_COUNT_MAX) {
-        c->stats.frames_refused++;
-        tso_failed(c, slot - ID_SLOT_TSO, id, ASSENT_PROTOCOL);
-        return;
-    }
-    link_proved(c);
-    tso_answer(c, slot - ID_SLOT_TSO, id, first, (uint32_t)count);
-}
-
-void client_frame(struct assent_async *c, enum frame_kind kind, uint64_t id, const struct codec_node *list,
-                  struct assent_bytes body)
-{
-    uint32_t slot = (uint32_t)(id & ((1u << ID_SLOT_BITS) - 1));
-    c->body = body;
-    if (kind == FRAME_RESULT)
-        frame_result(c, slot, id, list);
-    else if (kind == FRAME_FAILED)
-        frame_failed(c, slot, id, list);
-    else
-        frame_tso(c, slot, id, list);
-    c->body = (struct assent_bytes){NULL, 0};
-}
-
 /* ---- the loop ---- */
 
 static void handle_closed(uv_handle_t *handle);
@@ -648,27 +375,9 @@ void client_transport_gone(struct assent_async *c)
         maybe_gone(c);
 }
 
-/* Tell the cluster that the session is over; if the message is lost, the session expires. */
-static void say_goodbye(struct assent_async *c)
-{
-    if (c->link.state != LINK_READY || c->session.state != SESSION_READY)
-        return;
-    struct codec_writer *w = transport_writer(c->link.transport);
-    const struct command_session session = {.kind = SESSION_SEQUENCE,
-                                            .client = c->session.client,
-                                            .sequence = c->session.next,
-                                            .acknowledged = c->session.acknowledged};
-    codec_writer_reset(&c->scratch);
-    command_begin(&c->scratch, COMMAND_SESSION_CLOSE, &session, 0);
-    size_t mark = frame_open(w, FRAME_COMMAND, client_next_id(c, ID_SLOT_PLAIN), 1);
-    codec_bin_written(w, &c->scratch);
-    frame_close(w, mark);
-    (void)transport_flush(c->link.transport);
-}
-
 static void shut_down(struct assent_async *c)
 {
-    say_goodbye(c);
+    client_close_session(c);
     link_close(c);
     while (c->pending > 0) {
         struct call *call = c->heap[c->pending - 1];

@@ -129,6 +129,18 @@ struct call {
     void *data;
 };
 
+static inline struct call *call_of(struct ring *member)
+{
+    return (struct call *)(void *)((char *)member - offsetof(struct call, ring));
+}
+
+/* ---- deadlines (deadlines.c) ---- */
+
+/* The call at `heap_at` is new, or has got an earlier deadline. */
+void heap_up(struct assent_async *c, struct call *call);
+/* `n` is the number of calls before. */
+void heap_remove(struct assent_async *c, struct call *call, uint32_t n);
+
 /* ---- sessions (session.c): which sequence numbers are out, which were answered ---- */
 
 /* Most commands of a session that are sent and unanswered.  The state machine keeps this many
@@ -151,6 +163,14 @@ void session_begin(struct session *s, uint64_t client, uint64_t now_ms);
 bool session_has_room(const struct session *s);
 uint64_t session_take(struct session *s);
 void session_answered(struct session *s, uint64_t client, uint64_t sequence);
+
+/* ---- the session of the commands (session_commands.c) ---- */
+
+void session_drop(struct assent_async *c);
+void session_refused(struct assent_async *c, int code);
+void session_opened(struct assent_async *c, const struct assent_reply *reply);
+bool session_place(struct assent_async *c, struct call *call, struct codec_writer *w);
+void client_close_session(struct assent_async *c);
 
 /* ---- timestamps (tso.c): waiting requests share frames ---- */
 
@@ -282,7 +302,11 @@ void client_schedule(struct assent_async *c);
 /* Give the answer and free the call. */
 void client_finish(struct assent_async *c, struct call *call, const struct assent_reply *reply);
 void client_fail(struct assent_async *c, struct call *call, int code);
-/* Handle a frame of the node that is not part of the handshake. */
+void client_refuse_earlier_work(struct assent_async *c, struct call *call);
+struct ring *client_get_queue(struct assent_async *c, const struct call *call);
+bool client_can_repeat(const struct call *call);
+void client_requeue(struct assent_async *c, struct call *call, int code);
+/* Handle a frame of the node that is not part of the handshake (responses.c). */
 void client_frame(struct assent_async *c, enum frame_kind kind, uint64_t id, const struct codec_node *list,
                   struct assent_bytes body);
 /* The connection is gone: calls that were sent and not answered wait again, or their outcome

@@ -7,11 +7,6 @@
 
 #include "client/lib/internal.h"
 
-static struct call *call_of(struct ring *member)
-{
-    return (struct call *)(void *)((char *)member - offsetof(struct call, ring));
-}
-
 /* Move waiting requests into `frame` while their sum fits one.  Returns the sum. */
 static uint32_t gather(struct assent_async *c, struct tso_frame *frame)
 {

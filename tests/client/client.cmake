@@ -1,5 +1,7 @@
 assent_test(test_retry test_retry.c LIBS assent_client_objects assent_codec assent_pure Threads::Threads)
-assent_test(test_client test_client.c stub.c LIBS assent_client_objects assent_codec assent_pure virtual_clock)
+foreach(name test_client test_client_identity)
+    assent_test(${name} ${name}.c client_world.c stub.c LIBS assent_client_objects assent_codec assent_pure virtual_clock)
+endforeach()
 assent_test(test_client_transport test_client_transport.c LIBS assent_client_objects assent_codec assent_pure Threads::Threads)
 assent_test(test_blocking test_blocking.c stub.c LIBS assent_client_objects assent_codec assent_pure Threads::Threads
     LABEL threads)

@@ -1,0 +1,153 @@
+/* Programs that break a rule of libassent-xa, or leave a connection in an unusual state. */
+#include "xa_misuse.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "own_my.h"
+#include "own_pq.h"
+#include "xa_cluster.h"
+
+/* The second round has the shortcuts for a connection whose last transaction wrote. */
+static void a_transaction_that_the_program_has_ended_is_reported(void **state)
+{
+    static const struct {
+        const char *sql;
+        int committed, rolled_back;
+        long kept;
+    } rows[] = {{"rollback", ASSENT_INVALID, ASSENT_OK, 0},
+                {"rollback; begin", ASSENT_INVALID, ASSENT_OK, 0},
+                {"rollback; begin; update account set balance = 7", ASSENT_INVALID, ASSENT_OK, 0},
+                {"commit", ASSENT_CORRUPT, ASSENT_CORRUPT, 10},
+                {"commit; begin; update account set balance = 7", ASSENT_CORRUPT, ASSENT_CORRUPT, 10}};
+    long debited = 0, credited = 0;
+    (void)state;
+    for (size_t i = 0; i < 3 * (sizeof rows / sizeof rows[0]); i++) {
+        if (i % 3 == 1) {
+            move_money();
+            (void)pq_number(pg, "savepoint s; rollback to s; reset all");
+            assert_int_equal(assent_xa_commit(xa), ASSENT_OK);
+            debited += 10, credited += 10;
+        }
+        move_money();
+        (void)pq_number(pg, rows[i / 3].sql);
+        assert_int_equal(i % 3 < 2 ? assent_xa_commit(xa) : assent_xa_rollback(xa),
+                         i % 3 < 2 ? rows[i / 3].committed : rows[i / 3].rolled_back);
+        debited += rows[i / 3].kept;
+        assert_balances(1000 - debited, 1000 + credited);
+        assert_free();
+    }
+}
+
+static void unread_results_do_not_keep_a_branch_open(void **state)
+{
+    (void)state;
+    move_money();
+    assert_int_equal(PQsendQuery(pg, "select 1"), 1);
+    assert_int_equal(mysql_query(my, "select 1"), 0);
+    MYSQL_RES *unread = mysql_use_result(my);
+    assert_int_equal(assent_xa_rollback(xa), ASSENT_OK);
+    mysql_free_result(unread);
+    assert_int_equal(PQtransactionStatus(pg), PQTRANS_IDLE);
+    assert_int_not_equal(mysql_query(my, "update account set balance = 7"), 0);
+    assert_balances(1000, 1000);
+}
+
+static void a_branch_that_has_lost_its_writes_is_no_reader(void **state)
+{
+    (void)state;
+    move_money();
+    assert_int_equal(mysql_reset_connection(my), 0);
+    (void)my_number(my, "select 1");
+    assert_int_not_equal(assent_xa_commit(xa), ASSENT_OK);
+    assert_balances(1000, 1000);
+}
+
+static void a_reader_that_fails_at_its_commit_is_reported(void **state)
+{
+    (void)state;
+    join_both();
+    /* As a write through a foreign table, this has no transaction id and takes effect at the commit. */
+    (void)pq_number(pg, "declare late cursor with hold for select current_setting('no such setting')");
+    (void)my_number(my, "update account set balance = balance + 10");
+    assert_int_equal(assent_xa_commit(xa), ASSENT_CORRUPT);
+    assert_non_null(strstr(assent_xa_detail(xa), "the other branches have committed"));
+    assert_balances(1000, 1010);
+    assert_free();
+}
+
+static void the_status_of_mariadb_is_that_of_the_server(void **state)
+{
+    (void)state;
+    move_money();
+    assert_int_equal(assent_xa_commit(xa), ASSENT_OK);
+    (void)my_number(my, "create procedure give_up() begin rollback; signal sqlstate '40001'; end");
+    (void)my_number(my, "set session transaction read only");
+    (void)my_number(my, "start transaction");
+    assert_int_not_equal(mysql_query(my, "call give_up()"), 0); /* as a deadlock */
+    join_both();
+    (void)pq_number(pg, "set transaction isolation level serializable; update account set balance = 7");
+    (void)my_number(my, "select balance from account");
+    assert_int_equal(assent_xa_commit(xa), ASSENT_OK);
+    assert_balances(7, 1010);
+}
+
+static void what_cannot_join_says_why(void **state)
+{
+    char name[80];
+    (void)state;
+    assert_int_equal(assent_xa_pq_join(xa, "bank-a", NULL, pg), ASSENT_INVALID);
+    assert_int_equal(assent_xa_commit(xa), ASSENT_INVALID);
+    join_both();
+    assert_int_equal(assent_xa_pq_join(xa, "bank-a", "other", pg), ASSENT_EXISTS);
+    assert_int_equal(assent_xa_pq_join(xa, "bank-a", "credit", pg_other), ASSENT_EXISTS);
+    assert_int_equal(assent_xa_pq_join(xa, "bank a", "other", pg_other), ASSENT_INVALID);
+    assert_int_equal(assent_xa_pq_join(xa, "bank-a", "", pg_other), ASSENT_INVALID);
+    memset(name, 'x', sizeof name - 1);
+    name[sizeof name - 1] = '\0';
+    assert_int_equal(assent_xa_pq_join(xa, "bank-a", name, pg_other), ASSENT_TOO_LARGE);
+    (void)pq_number(pg_other, "begin");
+    assert_int_equal(assent_xa_pq_join(xa, "bank-a", "other", pg_other), ASSENT_INVALID);
+    assert_non_null(strstr(assent_xa_detail(xa), "has a transaction already"));
+    (void)pq_number(pg_other, "rollback");
+    (void)my_number(my_other, "start transaction");
+    assert_int_equal(assent_xa_mariadb_join(xa, "bank-b", "other", my_other), ASSENT_INVALID);
+    (void)my_number(my_other, "rollback");
+    assert_int_equal(assent_xa_set_guard(xa, "x"), ASSENT_INVALID);
+    assert_int_equal(assent_xa_rollback(xa), ASSENT_OK);
+    assert_int_equal(assent_xa_set_guard(xa, "x; drop"), ASSENT_INVALID);
+}
+
+static void a_named_table_of_guard_rows_must_exist(void **state)
+{
+    (void)state;
+    assert_int_equal(assent_xa_set_guard(xa, "nowhere"), ASSENT_OK);
+    move_money();
+    assert_int_equal(assent_xa_commit(xa), ASSENT_NOT_FOUND);
+    assert_int_equal(assent_xa_set_guard(xa, ""), ASSENT_OK);
+    move_money();
+    assert_int_equal(assent_xa_commit(xa), ASSENT_OK);
+    assert_string_equal(cluster.seen[0].guard, "");
+    assert_string_equal(cluster.seen[1].guard, "");
+    assert_balances(990, 1010);
+    assert_free();
+}
+
+int run_misuse_tests(void)
+{
+    const struct CMUnitTest tests[] = {
+        CLAIM(a_transaction_that_the_program_has_ended_is_reported),
+        CLAIM(unread_results_do_not_keep_a_branch_open),
+        CLAIM(a_branch_that_has_lost_its_writes_is_no_reader),
+        CLAIM(a_reader_that_fails_at_its_commit_is_reported),
+        CLAIM(the_status_of_mariadb_is_that_of_the_server),
+        CLAIM(what_cannot_join_says_why),
+        CLAIM(a_named_table_of_guard_rows_must_exist),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
