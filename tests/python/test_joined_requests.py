@@ -520,6 +520,21 @@ def test_django_may_catch_the_error_of_an_insert_or_of_a_deferred_constraint(cal
     assert caller.read_balances() == (75, 125)
 
 
+@for_services("django-wsgi")
+@pytest.mark.parametrize("is_partial", [False, True])
+def test_django_may_catch_an_invalid_value_unless_half_of_an_atomic_stays(caller, service, no_atomic_requests, is_partial):
+    def work(alias):
+        accounts = DjangoAccount.objects.using(alias).filter(id=caller.account)
+        with pytest.raises(ValueError), transaction.atomic(alias, savepoint=False) if is_partial else contextlib.nullcontext():
+            accounts.update(balance=125)
+            accounts.update(balance="many")
+
+    service.then = work
+    with pytest.raises(assent.Error) if is_partial else contextlib.nullcontext(), caller.debit():
+        caller.http.post("/hook")
+    assert caller.read_balances() == ((100, 100) if is_partial else (75, 125))
+
+
 @for_services("fastapi-psycopg", "fastapi-pymysql")
 def test_a_shared_snapshot_and_an_early_unlock_are_logged(caller, service, caplog):
     read, is_mysql = READ.format(caller.account), service.server.name != "postgresql"

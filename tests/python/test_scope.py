@@ -545,17 +545,21 @@ def test_a_write_of_a_thread_on_the_connection_of_a_failed_block_is_logged(postg
     assert postgresql.balance(account) == 1
 
 
-@pytest.mark.parametrize("is_batch", [False, True])
-def test_a_batch_that_fails_in_autocommit_is_flagged(assent_client, postgresql, is_batch):
+@pytest.mark.parametrize("form", ["statement", "script", "committing script", "batch"])
+def test_a_batch_that_fails_in_autocommit_is_flagged(assent_client, postgresql, form):
+    is_partial = form in ("committing script", "batch")
     engine = sqlalchemy.create_engine("postgresql+psycopg2://", isolation_level="AUTOCOMMIT",
                                       creator=lambda: psycopg2.connect(postgresql.dsn), poolclass=sqlalchemy.NullPool)
     name = secrets.token_hex(8)
     with pytest.raises(sqlalchemy.exc.IntegrityError), assent_client.transaction() as tx, engine.connect() as connection:
-        if is_batch:
-            connection.exec_driver_sql("insert into account values (%s, 1)", [(name,), (name,)])
+        insert = "insert into account values (%s, 1)"
+        if form == "batch":
+            connection.exec_driver_sql(insert, [(name,), (name,)])
+        elif form != "statement":
+            connection.exec_driver_sql(f"{insert}; {'COMMIT;' * is_partial} {insert}", (name, name))
         connection.exec_driver_sql("insert into account values (%s, 1), (%s, 1)", (name, name))
-    assert assent_client.state(tx.xid).outcome == "HEURISTIC" * is_batch
-    assert len(postgresql.run("select 1 from account where id = %s", [name])) == is_batch
+    assert assent_client.state(tx.xid).outcome == "HEURISTIC" * is_partial
+    assert len(postgresql.run("select 1 from account where id = %s", [name])) == is_partial
 
 
 def test_a_write_to_a_foreign_table_is_refused(assent_client, postgresql):

@@ -123,7 +123,10 @@ class Usage:
 
     def recover(self, wrapper: Any) -> None:
         """Django marks the transaction for a rollback after the error has left the cursor."""
-        is_of_model = wrapper.rollback_exc is not None and self.is_autocommit_expected(wrapper)  # as a ValueError
+        is_of_model = wrapper.rollback_exc is not None and (  # as a ValueError
+            self.is_autocommit_expected(wrapper)
+            or (self.is_between_transactions(wrapper) and not isinstance(wrapper.rollback_exc, DatabaseError))
+        )
         if not self.wants_rollback and (self._has_undone_error or (is_of_model and not wrapper.closed_in_transaction)):
             wrapper.needs_rollback, wrapper.rollback_exc, self._has_undone_error = False, None, False
 
@@ -417,6 +420,8 @@ def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *detai
             check()
         if usage is not None:
             usage.note_hooks(wrapper)
+            if usage.is_between_transactions(wrapper):  # an atomic() without a savepoint leaves its earlier writes
+                wrapper.rollback_exc = None
         if local_settings is not None and not wrapper.needs_rollback:
             run(local_settings.restore())
 

@@ -14,7 +14,7 @@ from typing import Any, ClassVar, NamedTuple, TypeVar
 
 from ._database import is_interruption
 from ._scope import Scope
-from ._sql_text import read_start
+from ._sql_text import may_commit_in_parts, read_start
 
 T = TypeVar("T")
 
@@ -237,8 +237,7 @@ class Watch:
             self._update(self.server.count())
             self._start = None
         if scope is not None and commits_alone and (scope.is_strict or not self.server.COUNTS_COMMITS):
-            has_parts = is_batch or (isinstance(sql, str) and read_start(sql, 4).startswith(("call", "do")))
-            return self._run_alone(scope, cursor, send, has_parts)
+            return self._run_alone(scope, sql, cursor, send, is_batch)
         self.server.allow_writes()
         if scope is None:
             return send()
@@ -265,8 +264,7 @@ class Watch:
         """Watch a connection whose statements are not seen, until `check_commit()`."""
         self._scope, self._start = scope, self.server.count()
 
-    def _run_alone(self, scope: Scope, cursor: Any, send: Callable[[], T], has_parts: bool) -> T:
-        """With `has_parts`, a statement that fails may have committed some of them."""
+    def _run_alone(self, scope: Scope, sql: object, cursor: Any, send: Callable[[], T], is_batch: bool) -> T:
         try:
             with self.server.forbid_writes():
                 result = send()
@@ -292,7 +290,7 @@ class Watch:
         try:
             result = send()
         except BaseException as error:
-            if has_parts or read_error_code(error) is None:  # the server may not have refused it
+            if is_batch or may_commit_in_parts(sql) or read_error_code(error) is None:  # some work may stay
                 scope.record_write(self.name)
             raise
         scope.record_write(self.name)

@@ -12,6 +12,7 @@ ROUTINE_CALL = re.compile(
     r"\s*(?:(?:call|do)\b|select\s+(?:\*\s+from\s+)?(?!count\b|sum\b|max\b|pg_catalog\b)[\w.]+\s*\()", re.IGNORECASE
 )
 WRITING_CLAUSE = re.compile(r"\s*(?:with|copy)\b.*?\(\s*(?:insert|update|delete|merge)\b", re.IGNORECASE | re.DOTALL)
+COMMITTING_PART = re.compile(r"^(?:call|do)|;\s*(?:commit|end)\b")
 CATALOG_QUERY = re.compile(r"^\s*(?:show|describe)\b|\b(?:pg_catalog\.pg_|information_schema\.)", re.IGNORECASE)
 # MySQL runs the text of a comment that begins with "!".
 LEADING = re.compile(r"(?:\s|(?:--|#)[^\n]*|/\*M?!\d*|/\*.*?\*/)*+", re.DOTALL)
@@ -30,6 +31,10 @@ def strip_values(sql: str) -> str:
 
 def has_writing_clause(sql: object) -> bool:
     return isinstance(sql, str) and WRITING_CLAUSE.match(sql) is not None
+
+
+def may_commit_in_parts(sql: object) -> bool:
+    return isinstance(sql, str) and COMMITTING_PART.search(strip_values(read_start(sql, len(sql)))) is not None
 
 
 def reads_catalog(sql: object) -> bool:
