@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "assent/client.h"
 #include "common/secret_file.h"
@@ -90,9 +91,41 @@ static void end(struct tx_manager *m)
     free(m);
 }
 
-static struct tx_manager *make(char detail[TX_DETAIL_BYTES])
+static bool open_client(struct tx_manager *m, char detail[TX_DETAIL_BYTES])
 {
     struct assent_options options;
+    struct assent_client *client;
+    char token[TOKEN_BYTES] = "";
+    if (m->files[TX_TOKEN_FILE][0] != '\0' && !read_token(m->files[TX_TOKEN_FILE], token, detail))
+        return false;
+    assent_options_init(&options);
+    options.ca_file = given(m->files[TX_CA_FILE]);
+    options.cert_file = given(m->files[TX_CERT_FILE]);
+    options.key_file = given(m->files[TX_KEY_FILE]);
+    options.token = given(token);
+    options.endpoints = m->nodes;
+    options.name = m->app;
+    options.cluster_identity = m->cluster_identity;
+    const int rc = assent_open(&client, &options);
+    if (rc != ASSENT_OK) {
+        snprintf(detail, TX_DETAIL_BYTES, "nodes %.200s: %s", m->nodes, assent_error_sentence(rc));
+        return false;
+    }
+    m->client = client;
+    m->pid = getpid();
+    return true;
+}
+
+bool assent_tx_replace_client(struct tx_manager *m, char detail[TX_DETAIL_BYTES])
+{
+    pthread_mutex_lock(&lock);
+    const bool is_open = m->pid == getpid() || open_client(m, detail);
+    pthread_mutex_unlock(&lock);
+    return is_open;
+}
+
+static struct tx_manager *make(char detail[TX_DETAIL_BYTES])
+{
     /* Every other failure writes its own reason. */
     snprintf(detail, TX_DETAIL_BYTES, "%s", assent_error_sentence(ASSENT_NOMEM));
     char *text = read_text(detail);
@@ -101,23 +134,7 @@ static struct tx_manager *make(char detail[TX_DETAIL_BYTES])
     free(text);
     for (int i = 0; good && i < m->n; i++)
         good = load_switch(&m->resources[i], detail);
-    char token[TOKEN_BYTES] = "";
-    if (good && m->files[TX_TOKEN_FILE][0] != '\0')
-        good = read_token(m->files[TX_TOKEN_FILE], token, detail);
-    if (good) {
-        assent_options_init(&options);
-        options.ca_file = given(m->files[TX_CA_FILE]);
-        options.cert_file = given(m->files[TX_CERT_FILE]);
-        options.key_file = given(m->files[TX_KEY_FILE]);
-        options.token = given(token);
-        options.endpoints = m->nodes;
-        options.name = m->app;
-        options.cluster_identity = m->cluster_identity;
-        int rc = assent_open(&m->client, &options);
-        good = rc == ASSENT_OK;
-        if (!good)
-            snprintf(detail, TX_DETAIL_BYTES, "nodes %.200s: %s", m->nodes, assent_error_sentence(rc));
-    }
+    good = good && open_client(m, detail);
     if (good)
         detail[0] = '\0';
     if (!good && m != NULL) {

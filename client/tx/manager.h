@@ -4,6 +4,7 @@
 #define CLIENT_TX_MANAGER_H
 
 #include <stdbool.h>
+#include <sys/types.h>
 
 #include "assent/tx.h"
 #include "assent/xopen/xa.h"
@@ -32,6 +33,7 @@ struct tx_manager {
     int n;
     struct tx_resource resources[ASSENT_TX_RESOURCES_MAX]; /* the index is the rmid */
     struct assent_client *client;
+    pid_t pid; /* of the process that has opened the client */
 };
 
 /* Read a configuration (assent/tx.h).  False: `detail` says which line is wrong, and why. */
@@ -41,5 +43,7 @@ bool assent_tx_config(struct tx_manager *m, const char *text, char detail[TX_DET
  * Give each back once; the last one ends it. */
 struct tx_manager *assent_tx_manager(char detail[TX_DETAIL_BYTES]);
 void assent_tx_manager_release(void);
+/* Give a child process a client of its own, unless it has one.  False: see `detail`. */
+bool assent_tx_replace_client(struct tx_manager *m, char detail[TX_DETAIL_BYTES]);
 
 #endif /* CLIENT_TX_MANAGER_H */

@@ -7,6 +7,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "assent/xopen/tx.h"
 #include "client/tx/branches.h"
@@ -18,6 +19,7 @@ enum state { CLOSED = 1, OPEN = 2, ACTIVE = 4 }; /* bits, for sets of them */
 
 static _Thread_local struct {
     enum state state;
+    pid_t pid; /* of the process that has opened the resource managers */
     COMMIT_RETURN when_return;
     TRANSACTION_CONTROL control;
     TRANSACTION_TIMEOUT timeout; /* of the next transaction */
@@ -54,15 +56,25 @@ const char *assent_tx_detail(void)
 
 /* ---- open, close ---- */
 
+static void close_all(void)
+{
+    assent_tx_branches_close(&tx.branches);
+    assent_tx_manager_release();
+    tx.state = CLOSED;
+}
+
 int tx_open(void)
 {
-    if (tx.state != CLOSED)
+    if (tx.state != CLOSED && tx.pid == getpid())
         return TX_OK;
+    if (tx.state != CLOSED) /* the parent and its other children may use the same connections */
+        close_all();
     tx.branches = (struct tx_branches){.manager = NULL};
     tx.branches.manager = assent_tx_manager(tx.branches.detail);
     if (tx.branches.manager == NULL)
         return TX_FAIL;
-    if (!assent_tx_branches_open(&tx.branches)) {
+    if (!assent_tx_replace_client(tx.branches.manager, tx.branches.detail) ||
+        !assent_tx_branches_open(&tx.branches)) {
         assent_tx_manager_release();
         return TX_ERROR;
     }
@@ -70,6 +82,7 @@ int tx_open(void)
     tx.control = TX_UNCHAINED;
     tx.timeout = 0;
     tx.recovered_ms = 0;
+    tx.pid = getpid();
     tx.state = OPEN;
     assent_tx_recover(&tx.branches);
     return TX_OK;
@@ -79,11 +92,8 @@ int tx_close(void)
 {
     if (!allowed(CLOSED | OPEN, "tx_close"))
         return TX_PROTOCOL_ERROR;
-    if (tx.state == CLOSED)
-        return TX_OK;
-    assent_tx_branches_close(&tx.branches);
-    assent_tx_manager_release();
-    tx.state = CLOSED;
+    if (tx.state != CLOSED)
+        close_all();
     return TX_OK;
 }
 
@@ -91,6 +101,9 @@ int tx_close(void)
 
 static int begin(void)
 {
+    /* A daemon keeps the connections of its parent, but not the client's thread. */
+    if (tx.pid != getpid() && !assent_tx_replace_client(tx.branches.manager, tx.branches.detail))
+        return TX_ERROR;
     if (tx.branches.left && (tx.recovered_ms == 0 || now_ms() >= tx.recovered_ms + RECOVER_MS)) {
         assent_tx_recover(&tx.branches);
         tx.recovered_ms = now_ms();

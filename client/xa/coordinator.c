@@ -228,20 +228,19 @@ void assent_xa_coordinator_rollback(struct assent_client *client, const char *xi
     (void)assent_txn_rollback(client, xid, reason);
 }
 
-static bool has_word(const struct assent_reply *reply, const char *key, const char *word)
-{
-    const struct assent_bytes text = assent_value_bytes(assent_value_get(reply->data, key));
-    return text.size == strlen(word) && memcmp(text.base, word, text.size) == 0;
-}
-
 int assent_xa_coordinator_applied(struct assent_client *client, const char *xid)
 {
     struct assent_request *request = assent_request_query("txn_status");
     struct assent_reply reply;
     int rc = ASSENT_BUSY;
     if (request != NULL && assent_request_text(request, "xid", xid) == ASSENT_OK) {
-        if (assent_call(client, request, 0, &reply) == ASSENT_OK && has_word(&reply, "status", "COMMITTED"))
-            rc = has_word(&reply, "outcome", "HEURISTIC") ? ASSENT_CORRUPT : ASSENT_OK;
+        char status[32] = "", outcome[32] = "";
+        if (assent_call(client, request, 0, &reply) == ASSENT_OK) {
+            copy_member(status, sizeof status, &reply, "status");
+            copy_member(outcome, sizeof outcome, &reply, "outcome");
+        }
+        if (strcmp(status, "COMMITTED") == 0)
+            rc = strcmp(outcome, "HEURISTIC") == 0 ? ASSENT_CORRUPT : ASSENT_OK;
         assent_reply_close(&reply);
     }
     assent_request_close(request);

@@ -9,14 +9,17 @@
  * A prepared branch is named by its XID alone, so any thread may end it. */
 #include "client/xa/switch.h"
 
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 enum phase { FREE, WORKING, IDLE };
 
 struct place {
     int rmid;
+    pid_t pid; /* of the process that has connected */
     const struct xa_kind *kind;
     enum phase phase;
     struct xa_branch branch;
@@ -74,10 +77,21 @@ int assent_xa_switch_open(const struct xa_kind *kind, const char *info, int rmid
         return said(&why, XAER_RMERR);
     }
     p->rmid = rmid;
+    p->pid = getpid();
     p->kind = kind;
     p->next = places;
     places = p;
     return XA_OK;
+}
+
+/* Make a child process's copy of the socket lead nowhere, or the driver would end the parent's session. */
+static bool detach_socket(int fd)
+{
+    const int null = open("/dev/null", O_RDWR | O_CLOEXEC);
+    const bool is_detached = null >= 0 && dup2(null, fd) >= 0;
+    if (null >= 0)
+        close(null);
+    return is_detached;
 }
 
 /* A lost connection is closed in any phase: its branch is gone, or prepared. */
@@ -91,7 +105,8 @@ int assent_xa_switch_close(char *info, int rmid, long flags)
     if (p == NULL)
         return XA_OK;
     *at = p->next;
-    p->kind->disconnect(p->branch.conn);
+    if (p->pid == getpid() || detach_socket(p->kind->get_socket(p->branch.conn)))
+        p->kind->disconnect(p->branch.conn);
     free(p->found);
     free(p);
     return XA_OK;

@@ -17,6 +17,7 @@ struct xa_kind {
     /* Connect as the open string says.  NULL: refused; `said` has the reason. */
     void *(*connect)(const char *info, struct assent_guard_result *said);
     void (*disconnect)(void *conn);
+    int (*get_socket)(void *conn);
     /* Call `found` for every prepared branch of libassent-tx in the database. */
     int (*prepared)(void *conn, struct assent_guard_result *said,
                     void (*found)(void *data, const char *gtrid, size_t gtrid_size, const char *bqual,

@@ -108,10 +108,16 @@ static int await_detach(void *conn, struct assent_guard_result *said)
     return ASSENT_BUSY;
 }
 
+static int maria_get_socket(void *conn)
+{
+    return mysql_get_socket(conn);
+}
+
 static const struct xa_kind mariadb_kind = {
     .driver = &assent_xa_mariadb_driver,
     .connect = maria_connect,
     .disconnect = maria_disconnect,
+    .get_socket = maria_get_socket,
     .prepared = maria_prepared,
     .await_detach = await_detach,
 };

@@ -22,6 +22,11 @@ static void pq_disconnect(void *conn)
     PQfinish(conn);
 }
 
+static int pq_get_socket(void *conn)
+{
+    return PQsocket(conn);
+}
+
 static int pq_prepared(void *conn, struct assent_guard_result *said,
                        void (*found)(void *data, const char *gtrid, size_t gtrid_size, const char *bqual,
                                      size_t bqual_size),
@@ -44,6 +49,7 @@ static const struct xa_kind pq_kind = {
     .driver = &assent_xa_pq_driver,
     .connect = pq_connect,
     .disconnect = pq_disconnect,
+    .get_socket = pq_get_socket,
     .prepared = pq_prepared,
 };
 

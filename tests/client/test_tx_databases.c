@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 #include <libpq-fe.h>
@@ -73,6 +75,33 @@ static void two_databases_commit_together(void **state)
     move_money();
     assert_int_equal(tx_rollback(), TX_OK);
     assert_balances(990, 1010);
+}
+
+/* A failed assertion in the child would run the remaining tests there. */
+static bool move_money_in_child(void)
+{
+    if (tx_open() != TX_OK || tx_begin() != TX_OK)
+        return false;
+    PQclear(PQexec(own_pq(), "update account set balance = balance - 10"));
+    return mysql_query(own_my(), "update account set balance = balance + 10") == 0 && tx_commit() == TX_OK &&
+           tx_close() == TX_OK;
+}
+
+static void a_child_process_leaves_the_transaction_of_its_parent_alone(void **state)
+{
+    int status;
+    (void)state;
+    begin();
+    const pid_t child = fork();
+    if (child == 0)
+        _exit(move_money_in_child() ? 0 : 1);
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(status, 0);
+    assert_balances(990, 1010);
+    (void)pq_number(own_pq(), "update account set balance = 1");
+    (void)my_number(own_my(), "update account set balance = 2");
+    assert_int_equal(tx_commit(), TX_OK);
+    assert_balances(1, 2);
 }
 
 /* As the switch of a vendor is named. */
@@ -305,6 +334,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         CLAIM(a_switch_is_found_by_library_and_symbol),
         CLAIM(two_databases_commit_together),
+        CLAIM(a_child_process_leaves_the_transaction_of_its_parent_alone),
         CLAIM(one_writer_needs_no_decision),
         CLAIM(a_failed_statement_turns_all_back),
         CLAIM(a_commit_by_the_program_is_a_hazard),
