@@ -154,6 +154,37 @@ def test_the_lock_of_an_at_branch_over_a_request_is_logged(caller, service, capl
         caller.credit()
 
 
+@for_services("fastapi-psycopg", "fastapi-asyncpg", "django-wsgi")
+def test_an_error_before_the_vote_releases_the_locks(caller, service):
+    respond_in_turn(service, service.respond(307, Location="http://[host/x"))
+    caller.check_refusal("responded with 500")
+    with caller.debit():
+        caller.credit()
+    assert caller.read_balances() == (75, 125)
+
+
+@for_services("fastapi-psycopg")
+@pytest.mark.parametrize("step", ["begin", "finish", "roll_back"])
+def test_an_outer_timeout_ends_the_request(caller, service, monkeypatch, step):
+    """It cancels the task just as the step is handed to a thread."""
+    original, requests_seen = getattr(_joined.JoinedRequest, step), []
+
+    def cancel(joined, *arguments):
+        if not requests_seen:
+            asyncio.current_task().cancel()
+        requests_seen.append(joined)
+        return original(joined, *arguments)
+
+    monkeypatch.setattr(_joined.JoinedRequest, step, cancel)
+    service.then = lambda _: 1 / 0 if step == "roll_back" else None
+    caller.check_refusal("responded with 500")
+    assert not requests_seen[0].scope.is_open
+    service.then = lambda _: None
+    with caller.debit():
+        caller.credit()
+    assert caller.read_balances() == (75, 125)
+
+
 @for_services("django-wsgi")
 def test_set_rollback_holds_after_a_caught_error(caller, service, no_atomic_requests):
     def insert(_):

@@ -138,6 +138,15 @@ def test_a_success_before_the_guard(caplog, op, status, report):
         assert app.test_client().post("/", headers=make_request(op, "order").headers).status_code == status
 
 
+@pytest.mark.parametrize("op, status, report", [("action", 404, "logged"), ("try", 422, "logged"), ("action", 409, ""),
+                                                ("action", 429, ""), ("compensate", 404, "")])
+def test_a_status_that_only_seems_to_refuse(caplog, op, status, report):
+    app = flask.Flask(__name__)
+    app.post("/")(assent.flask.participant(lambda request: ("", status)))
+    with expect_report(report, "the coordinator repeats the call", caplog):
+        assert app.test_client().post("/", headers={"Assent-Op": op, "Assent-Attempt": "0"}).status_code == status
+
+
 @pytest.mark.parametrize("way, report", [("message", "logged"), ("transaction", "logged"), ("xid", "")])
 def test_a_repetition_that_begins_work_after_its_block(assent_client, connection, caplog, way, report):
     def debit(request):

@@ -672,12 +672,13 @@ def test_a_session_of_a_request_that_is_closed_without_a_commit(caller, service,
 @pytest.mark.parametrize("pattern, matching, others", [
     ("/credit", ["/credit", "/credit/", "//credit", "/bank/credit"], ["/credits", "/credit/1", "/a/credit", "/"]),
     ("/a/*/credit/", ["/a/é 1/credit"], ["/a/credit", "/a/1/2/credit"]),
+    ("/{id}/<int:n>/caf%C3%A9", ["/1/2/café"], ["/café"]), ("/a/{rest:path}", ["/a/b/c"], ["/b"]),
     ("/a/*.json", ["/a/.json", "/a/b.json"], ["/a/bxjson", "/a/b/c.json"]),
     ("/a/**", ["/a", "/a/", "/a/b/c\n"], ["/ab"]), ("/**/z", ["/z", "/a/b/z"], ["/az"]), ("/", ["/"], ["/a"])])
 def test_patterns_of_required_paths(pattern, matching, others):
-    required = _propagation.RequiredPaths([pattern])
+    required = _propagation.RequiredPaths(iter([pattern]))
     assert [path for path in matching + others if required.match(path, "/bank")] == matching
-    for wrong in pattern, [pattern[1:]], [None]:
+    for wrong in pattern, [pattern[1:]], [None], ["/a?b=1"], [r"/a/\d+"], ["/a/.*"]:
         with pytest.raises(ValueError, match="must be a list"):
             _propagation.RequiredPaths(wrong)
 

@@ -434,7 +434,7 @@ def test_an_old_cluster_refuses_a_step_before_it_runs(proxy, sqlite):
 
 @pytest.mark.parametrize("factor, table, message, report", [
     (1, "account", "decorator changes", ""), (100, "account", "decorator changes the argument amount", "logged"),
-    (1, "account", "did not write", ""), (1, "refusal", "updates account, which the step did not write", "logged")])
+    (1, "account", "did not write", ""), (1, "refusal", "changes account, which the step did not write", "logged")])
 def test_a_compensation_that_may_not_match_its_step_is_logged(sqlite, caplog, factor, table, message, report):
     def credit(session, amount: int):
         session.execute(sqlalchemy.text(f"update {table} set balance = balance + {amount}"))
@@ -467,10 +467,32 @@ def test_a_value_that_a_partial_binds_in_vain_is_reported(caplog):
         assent.Steps(ENGINE).saga_step(compensate=functools.partial(refund, sign=-1))(move)
 
 
+@pytest.mark.parametrize("default, report", [(-1, "logged"), (1, ""), (None, "")])
+def test_a_default_that_the_steps_argument_replaces_is_logged(caplog, default, report):
+    with stacks.expect_report(report, "argument sign, and not its own default", caplog):
+        assent.Steps(ENGINE).saga_step(compensate=lambda session, sign=default: None, name="move")(lambda session, sign=1: None)
+
+
+@pytest.mark.parametrize("condition, report", [("true", "logged"), ("false", "")])
+def test_a_compensation_that_deletes_the_rows_of_others_is_logged(sqlite, caplog, condition, report):
+    def enrol(session):
+        session.execute(sqlalchemy.text("insert into account values ('a', 0)"))
+
+    def leave(session):
+        session.execute(sqlalchemy.text(f"delete from reading where {condition}"))
+        session.execute(sqlalchemy.text("delete from account"))
+
+    sqlite.run("create table reading as select 1 as n")
+    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
+    with stacks.expect_report(report, "changes reading, which the step did not write", caplog):
+        run((trial := Trial()).run(assent.Steps(engine).saga_step(compensate=leave)(enrol)))
+        run(trial.finish("cancel"))
+
+
 @pytest.mark.parametrize("found, undone, message, report", [
     ("true", "true", "step credit", ""), ("true", "false", "cancel of the step credit has matched no row of account", "logged"),
     ("false", "false", "function of the step credit has matched no row of account", "logged"),
-    ("false", "true", "updates account, which the step did not write", "logged")])
+    ("false", "true", "changes account, which the step did not write", "logged")])
 def test_an_audit_row_does_not_hide_an_update_of_no_row(sqlite, caplog, found, undone, message, report):
     def change(session, condition):
         session.execute(sqlalchemy.text(f"update account set balance = balance where {condition}"))

@@ -12,7 +12,7 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Router
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from ._blocking import run
+from ._blocking import await_to_end, run
 from ._call import Request, read_asgi_target
 from ._client import AsyncClient, Client
 from ._error_responses import watch_request
@@ -220,23 +220,28 @@ class JoinMiddleware:
                 MutableHeaders(scope=message).update(joined.headers)
             await send(message)
 
-        try:
+        async def serve() -> None:
             await self._run(joined.begin(self._join, self._steps is not None and not self._engines))
             current.set(joined.scope)  # another thread may have begun it
             if joined.watch is not None and not self._is_async:
                 stack.enter_context(joined.watch.share_loop())
+            await self._app(scope, receive, keep)
+            start: Message = next((message for message in messages if "status" in message), {"status": 500})
+            location = Headers(raw=list(start.get("headers", ()))).get("location", "")
+            route = getattr(scope.get("route"), "path", "without a route" if "endpoint" in scope else "")
+            await self._run(joined.finish(start["status"], location, route, is_required))
+
+        try:
             try:
-                await self._app(scope, receive, keep)
+                await serve()
             except BaseException as error:
+                if isinstance(error, Refused) and joined.headers:  # it has ended
+                    raise
                 await self._run(joined.roll_back(error))
                 scope.get(FinalResponse.KEY, FinalResponse()).uncommitted[joined] = True
                 if joined.headers and isinstance(error, Exception):  # the framework's response would not have them
                     await PlainTextResponse("Internal Server Error", 500)(scope, receive, respond)
                 raise
-            start: Message = next((message for message in messages if "status" in message), {"status": 500})
-            location = Headers(raw=list(start.get("headers", ()))).get("location", "")
-            route = getattr(scope.get("route"), "path", "without a route" if "endpoint" in scope else "")
-            await self._run(joined.finish(start["status"], location, route, is_required))
         except Refused as refusal:
             if not joined.headers:  # the handler's own
                 raise
@@ -250,8 +255,7 @@ class JoinMiddleware:
             await step
             return
         # With its own limiter: all threads of the shared one may be waiting for locks that this step releases.
-        with anyio.CancelScope(shield=True):
-            await anyio.to_thread.run_sync(run, step, limiter=anyio.CapacityLimiter(1))
+        await await_to_end(anyio.to_thread.run_sync(run, step, limiter=anyio.CapacityLimiter(1)))
 
     async def _join(self, tx: Any, before: Stack, after: Stack) -> None:
         if self._engines:

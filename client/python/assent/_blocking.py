@@ -81,6 +81,24 @@ def shield() -> contextlib.AbstractContextManager[object]:
     return contextlib.nullcontext() if is_blocking.get() else anyio.move_on_after(CLEANUP_SECONDS, shield=True)
 
 
+async def await_to_end(work: Coroutine[Any, Any, None]) -> None:
+    """Delay a cancellation until the work has ended.  anyio's shield does not stop that of `asyncio.wait_for()`."""
+    with anyio.CancelScope(shield=True):
+        if not is_in_event_loop():  # Trio
+            return await work
+        task, cancellation = asyncio.ensure_future(work), None
+        while not task.done():
+            try:
+                await asyncio.wait([task])
+            except asyncio.CancelledError as error:
+                cancellation = error
+        try:
+            task.result()
+        finally:
+            if cancellation is not None:
+                raise cancellation
+
+
 class BlockingContext(Generic[T]):
     def __init__(self, manager: contextlib.AbstractAsyncContextManager[T]) -> None:
         self._manager = manager

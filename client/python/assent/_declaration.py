@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import contextvars
 import dis
+import enum
 import functools
 import http
 import inspect
@@ -14,6 +15,7 @@ import types
 import typing
 from collections.abc import Callable, Collection, Container, Mapping, Sequence
 from decimal import Decimal
+from operator import ne
 from typing import Any
 
 from . import _values
@@ -213,25 +215,26 @@ class Declaration:
                     f"{callback.name} has the parameter {min(unknown)}, but {function.name} has not: "
                     "a callback takes the step's arguments by their names, and its result as `result`"
                 )
-            self._check_bound_values(callback)
+            self._check_defaults(callback)
         if always_compensates and COMMITTED not in callbacks["cancel"].parameters:
             raise TypeError(
                 f"with always_compensate, {callbacks['cancel'].name} needs the parameter `committed`: "
                 "if that is false, the step's work in the database is rolled back already, and must not be undone"
             )
 
-    def _check_bound_values(self, callback: Function) -> None:
-        """The step's arguments replace those of a partial(), which may be meant as defaults."""
-        if not isinstance(bound := callback.call, functools.partial):
-            return
-        for name in sorted(bound.keywords.keys() & self.function.parameters.keys()):
-            message = (
-                f"a callback of the step {self.name} gets the step's argument {name}, and not the value that "
-                "partial() binds: call it from a function that lacks this parameter"
-            )
-            if bound.func is self.function.call:  # it would repeat the step
-                raise TypeError(message)
-            warn_once(message)
+    def _check_defaults(self, callback: Function) -> None:
+        """The step's arguments replace those of a partial() and the callback's defaults, which may serve old calls."""
+        bound = callback.call if isinstance(callback.call, functools.partial) else None
+        for name in sorted(callback.parameters.keys() & self.function.parameters.keys()):
+            start = f"a callback of the step {self.name} gets the step's argument {name}, and not"
+            defaults = [one.parameters[name].default for one in (callback, self.function)]
+            if bound is not None and name in bound.keywords:
+                message = f"{start} the value that partial() binds: call it from a function that lacks this parameter"
+                if bound.func is self.function.call:  # it would repeat the step
+                    raise TypeError(message)
+                warn_once(message)
+            elif all(isinstance(one, str | int | float | Decimal | enum.Enum) for one in defaults) and ne(*defaults):
+                warn_once(f"{start} its own default: remove that parameter, or use None for the calls that lack it")
 
     def expects_change(self) -> bool:
         """Otherwise the callbacks can tell what the step has done."""

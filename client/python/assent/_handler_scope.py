@@ -11,6 +11,8 @@ from ._scope import REMEDY, Scope, current, install_framework_hooks, warn_once, 
 if TYPE_CHECKING:
     from ._overwrites import RowKey
 
+SEEMING_REFUSALS = 400, 402, 404, 410, 412, 422
+
 
 @dataclasses.dataclass
 class View:
@@ -45,9 +47,14 @@ class HandlerScope(Scope):
         "a middleware reports success for a call that has reached neither its handler nor the guard, so its work "
         "counts as done: let requests with Assent-Op pass caches and duplicate filters, or respond with an error"
     )
+    RETRIED = (
+        "a handler responds to an action or try with {}, so the coordinator repeats the call, and its transaction "
+        "waits: to refuse the call, respond with 409 or raise assent.Refused"
+    )
     is_of_handler = True
     is_open = False  # except in `watch_call()`
     is_repeated = is_try = has_handler = False
+    may_refuse = False  # it is the coordinator's call of an action or try
     has_skipped = False  # the guard has found a repeated or empty call
     # One has written without the guard.  Only a guarded cancel shows that this is a mistake.
     has_unguarded_try: ClassVar[bool] = False
@@ -80,6 +87,8 @@ class HandlerScope(Scope):
         is_done = 200 <= status < 300 and status != 202
         if is_done and not (self.has_handler or self._has_block) and any(view.has_block for view in self._views):
             warn_once(self.INTERCEPTED)
+        if self.may_refuse and status in SEEMING_REFUSALS:
+            warn_once(self.RETRIED.format(status))
 
     def note_response(self) -> None:
         """The response has been sent.  A refusal would now lose the write, and the call would still count as done."""
@@ -159,6 +168,7 @@ def watch_route(path: object, get_header: Callable[[str], object]) -> contextlib
         return watch_call(None)
     if (scope := find_handler_scope(get_view(path))) is not None:
         scope.is_repeated, scope.is_try = get_header("attempt") not in (None, "0", b"0"), op in ("try", b"try")
+        scope.may_refuse = get_header("attempt") is not None and (scope.is_try or op in ("action", b"action"))
     return watch_call(scope)
 
 

@@ -40,7 +40,7 @@ from ._savepoints import has_work
 from ._scope import Scope, Strict, current, log, warn_once
 from ._transaction import AsyncTransaction, BaseTransaction, Transaction
 from ._transport import quote
-from ._unseen_writes import SEVERAL, TABLES_HEADER, Policy, list_views
+from ._unseen_writes import SEVERAL, SNAPSHOT, TABLES_HEADER, Policy, list_views
 
 Stack = contextlib.AsyncExitStack[bool | None]
 
@@ -82,7 +82,7 @@ def record_exception(error: BaseException | None) -> None:
 
 
 class JoinedRequest:
-    """After `begin()` has returned, call either `finish()` or `roll_back()`.  Add `headers` to any response."""
+    """After `begin()`, call `finish()`, and `roll_back()` if anything fails.  Add `headers` to any response."""
 
     tx: BaseTransaction | None = None
     scope: Scope | None = None
@@ -196,7 +196,7 @@ class JoinedRequest:
             shares_snapshot = local.transactions > 1 and local.has_snapshot()
             transactions = local.transactions if local.has_hooks() else local.writing_transactions
             if shares_snapshot or transactions + local.count_early_hooks() > 1:
-                message = SEVERAL.format(f"{self._request.method} {route}", resource)
+                message = SEVERAL.format(f"{self._request.method} {route}", resource) + SNAPSHOT * shares_snapshot
                 self.tx._tables.report(message, may_refuse=shares_snapshot and not local.is_autocommit)
         if status == 302:
             self.tx._scope.suspect(FOUND)

@@ -161,7 +161,7 @@ class Local:
         self.transactions = 0  # of the handler of a joined request, in which each is only a savepoint
         self.writing_transactions = 0  # the same up to its last write
         self.is_autocommit = False  # the sessions of such a handler need no commit(), so they get no savepoint
-        self.written_tables: dict[str, bool] | None = None  # of a step or callback, with whether it has updated them
+        self.written_tables: dict[str, bool] | None = None  # of a step or callback, with whether it changed old rows
         self.missed = MissedRows()
         self.overwrites: Overwrites | None = None  # of a step or callback
         self._earlier_changes: int | None = None
@@ -176,7 +176,8 @@ class Local:
         if written is not None and has_written is not None and (found := WRITE.match(read_start(sql))):
             is_update = found[0].startswith("update")
             if has_written or not is_update:
-                written[found[1]] = written.get(found[1]) or is_update
+                is_change = has_written and found[0].startswith(("update", "delete"))
+                written[found[1]] = written.get(found[1]) or is_change
 
     def report_missed_rows(self) -> None:
         for table in self.missed.list_tables():

@@ -27,6 +27,10 @@ FORMAT = re.compile(
     r"(xid=(xa-[0-9a-f]{32}),parent=([A-Za-z0-9._~%-]{1,384}),incarnation=([0-9a-v]{16}|),timeoutMs=([1-9][0-9]{0,8}))"
     r",v1=([0-9a-f]{64})"
 )
+REQUIRED_PATH = re.compile(r"(?!.*/\.[*+])/[^?\\\[\]^|]*")  # a query or a regular expression would never match
+# As in the routes of FastAPI and Django.
+PARAMETER = re.compile(r"\{[^/}]*\}|<[^/>]*>")
+PATH_PARAMETER = re.compile(r"\{\w+:path\}|<path:\w+>")
 
 Key = str | bytes | Sequence[str | bytes]
 
@@ -65,10 +69,11 @@ class RequiredPaths:
         self._uses: dict[tuple[str, str], bool] | None = (
             {} if patterns is None else None
         )  # whether the first has joined
-        patterns = () if patterns is None else patterns
-        if isinstance(patterns, str) or not all(isinstance(one, str) and one.startswith("/") for one in patterns):
+        paths = list(patterns or ())
+        if isinstance(patterns, str) or not all(isinstance(one, str) and REQUIRED_PATH.fullmatch(one) for one in paths):
             raise ValueError(f"the required paths must be a list such as ['/credit', '/stock/**'], not {patterns!r}")
-        self._patterns = [re.compile("".join(map(self._translate, self._split(one)))) for one in patterns]
+        globs = [PARAMETER.sub("*", PATH_PARAMETER.sub("**", one)) for one in {*paths, *map(unquote, paths)}]
+        self._patterns = [re.compile("".join(map(self._translate, self._split(one)))) for one in globs]
 
     @staticmethod
     def _split(path: str) -> list[str]:

@@ -56,11 +56,12 @@ def check_missed_rows(declaration: Declaration, op: str, local: Local) -> None:
 
 def compare_tables(declaration: Declaration, token: int, local: Local) -> None:
     """After a compensation.  It may well insert into a table of its own."""
-    for table, is_updated in sorted((local.written_tables or {}).items()) if token & IS_RECORDED else ():
-        if is_updated and not token & hash_table(table):
+    for table, is_changed in sorted((local.written_tables or {}).items()) if token & IS_RECORDED else ():
+        if is_changed and not token & hash_table(table):
             warn_once(
-                f"the compensation of {declaration.name} updates {table}, which the step did not write: if the step "
-                "has declined, found its work done or delegated it, raise an exception or say so in its `result`"
+                f"the compensation of {declaration.name} changes {table}, which the step did not write: if the step "
+                "has declined, found its work done or delegated it, raise an exception or say so in its `result`.  "
+                "A cascade may delete the rows of other transactions"
             )
 
 

@@ -296,11 +296,12 @@ class JoinMiddleware:
                 response = self._get_response(request)
                 if response.streaming:  # its generator may use the database
                     response.streaming_content = list(response)
+                route = "" if request.resolver_match is None else f"/{request.resolver_match.route}"
+                run(joined.finish(response.status_code, response.get("Location", ""), route, is_required))
             except BaseException as error:
-                run(joined.roll_back(error))
+                if not (isinstance(error, Refused) and joined.headers):  # or it has ended
+                    run(joined.roll_back(error))
                 raise
-            route = "" if request.resolver_match is None else f"/{request.resolver_match.route}"
-            run(joined.finish(response.status_code, response.get("Location", ""), route, is_required))
         except Refused as refusal:  # Django has turned those of the view into responses
             response = _refuse(str(refusal), refusal.status)
         for name, value in joined.headers.items():
