@@ -32,6 +32,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
 import java.util.regex.Matcher;
@@ -61,6 +62,7 @@ import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
+import org.springframework.test.util.ReflectionTestUtils;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -538,6 +540,24 @@ class EscapeTest {
             manager.rollback();
             assertFlagged(output);
         }
+    }
+
+    @Test
+    void anEffectMayReadASecondDatabaseWithoutAWarning(CapturedOutput output) throws Exception {
+        ((AtomicBoolean) ReflectionTestUtils.getField(Class.forName("assent.jta.GuardedCall"), "WARNED")).set(false);
+        try (ConfigurableApplicationContext context = start(beans -> { })) {
+            DataSource own = context.getBean("bank-a", DataSource.class);
+            JdbcTemplate other = new JdbcTemplate(context.getBean("bank-b", DataSource.class));
+            for (String sql : List.of("select balance from account", "update account set balance = balance + 1")) {
+                String id = UUID.randomUUID().toString();
+                Guard.unsigned(own).consumeMessage("copies", name -> id, (connection, call) -> {
+                    World.add(own, account, 1);
+                    other.execute(sql + " where id = " + account);
+                });
+                assertEquals(sql.startsWith("update"), output.getAll().contains("also writes elsewhere"));
+            }
+        }
+        assertEquals(List.of(2L, 1L), World.balances(account));
     }
 
     @Test

@@ -360,6 +360,22 @@ class DeclarationTest {
         }
     }
 
+    /** The proxy of a public interface is in a package of the JDK. */
+    public interface Repository {
+        @SagaStep(compensate = "give")
+        void take(long count);
+    }
+
+    @Test
+    void aStepOfARepositoryIsReported() {
+        try (GenericApplicationContext context = (GenericApplicationContext) start(add(Base.class))) {
+            context.registerBean(Repository.class, () -> (Repository) Proxy.newProxyInstance(Shop.class.getClassLoader(),
+                    new Class<?>[] {Repository.class}, (self, method, args) -> 0));
+            assertTrue(StepsTest.collectWarnings("assent.spring", "This may be", () -> context.getBean(Repository.class))
+                    .toString().contains("has no effect on a proxy"));
+        }
+    }
+
     @Test
     void aCallOnTheInjectedProxyIsAStep() {
         try (ConfigurableApplicationContext context = start(add(Factory.class).andThen(add(StepTester.class)))) {

@@ -280,6 +280,11 @@ class ParticipantTest {
             request.getRequestDispatcher("/soldOut").forward(request, response);
         }
 
+        @PostMapping("/action/status/{status}")
+        void respond(@PathVariable("status") int status, HttpServletResponse response) throws Exception {
+            response.sendError(status);
+        }
+
         @PostMapping("/soldOut")
         String showPage() {
             return "sold out";
@@ -410,6 +415,13 @@ class ParticipantTest {
             assertEquals(warns, collectWarnings("assent.spring", "This may be", () -> HTTP.send(HttpRequest.newBuilder(unguarded)
                     .headers("Assent-Op", "action", "Assent-Attempt", "1").POST(HttpRequest.BodyPublishers.noBody()).build(),
                     HttpResponse.BodyHandlers.discarding())).toString().contains("may be applied twice"));
+            for (int status : new int[] {404, 409}) {
+                URI uri = URI.create("http://127.0.0.1:" + port + "/action/status/" + status);
+                assertEquals(warns && status == 404, collectWarnings("assent.spring", "This may be", () -> HTTP.send(HttpRequest
+                        .newBuilder(uri).headers("Assent-Op", "action", "Assent-Attempt", "0")
+                        .POST(HttpRequest.BodyPublishers.noBody()).build(), HttpResponse.BodyHandlers.discarding()))
+                        .toString().contains("the coordinator repeats it"));
+            }
             checkFailedCallback(port);
             checkInterceptedCall(port, jta ? "filter" : "interceptor");
             checkRefusalBeforeCommit(Guard.unsigned(context.getBean(JdbcTemplate.class).getDataSource()));

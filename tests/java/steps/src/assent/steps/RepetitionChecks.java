@@ -82,6 +82,13 @@ record RepetitionChecks(Service caller, Service service, boolean usesSteps) {
                 }),
                 check("401 after work", usesSteps ? "409|delivered before" : null,
                         work -> send(FOLLOWING, "POST", challenge(work, work))),
+                check("401 of a gateway after the vote", "after it had begun its work", work -> {
+                    URI uri = URI.create(service.url + "/run/" + store(work));
+                    AssentPropagation.Call call = beginCall("POST", uri);
+                    assertEquals(200, exchange(PLAIN, "POST", uri, call).statusCode());
+                    call.end(401, name -> null);
+                    send(PLAIN, "POST", uri);
+                }),
                 check("401, and the old header late", null, work -> {
                     URI uri = challenge(nothing, work);
                     HttpRequest first = send(PLAIN, "POST", uri).request();
@@ -112,11 +119,24 @@ record RepetitionChecks(Service caller, Service service, boolean usesSteps) {
         });
     }
 
-    private HttpResponse<String> send(HttpClient client, String method, URI uri) throws Exception {
-        AssentPropagation.Call call = new AssentPropagation(caller.jta, List.of(Service.KEY)).beginCall(method, uri, new byte[0]);
+    private AssentPropagation.Call beginCall(String method, URI uri) {
+        return new AssentPropagation(caller.jta, List.of(Service.KEY)).beginCall(method, uri, new byte[0]);
+    }
+
+    private static HttpResponse<String> exchange(HttpClient client, String method, URI uri, AssentPropagation.Call call)
+            throws Exception {
         HttpRequest.Builder request = HttpRequest.newBuilder(uri).method(method, HttpRequest.BodyPublishers.noBody());
         call.headers().forEach(request::header);
-        HttpResponse<String> response = client.send(request.build(), HttpResponse.BodyHandlers.ofString());
+        return client.send(request.build(), HttpResponse.BodyHandlers.ofString());
+    }
+
+    HttpResponse<String> follow(String method, URI uri) throws Exception {
+        return send(FOLLOWING, method, uri);
+    }
+
+    private HttpResponse<String> send(HttpClient client, String method, URI uri) throws Exception {
+        AssentPropagation.Call call = beginCall(method, uri);
+        HttpResponse<String> response = exchange(client, method, uri, call);
         call.end(response.statusCode(), name -> response.headers().firstValue(name).orElse(null));
         return response;
     }

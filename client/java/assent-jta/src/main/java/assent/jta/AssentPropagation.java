@@ -2,6 +2,7 @@ package assent.jta;
 
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
+import assent.client.TransactionState;
 import assent.client.internal.CallThreads;
 import assent.jta.internal.DoubtPolicy.Refusal;
 import jakarta.transaction.HeuristicMixedException;
@@ -364,11 +365,12 @@ public final class AssentPropagation {
                     + (successful ? ", but has not joined the transaction: enable joining in that service, let proxies "
                             + "pass its Assent headers, and do not let the client follow a redirect by itself" : "");
             URI next = vote == null && refusal == null ? findRepetition(status, responseHeaders.apply("Location")) : null;
-            if (next != null && claimXid()) {
+            if (next != null && claimXid() && lacksVote()) {
                 transaction.completion.children().expectRepetition(header,
                         new Children.Request(request.method(), next, request.body()), failure);
                 return;
             }
+            failure += next == null ? "" : " after it had begun its work";
             transaction.markForRollback(new AssentException("CONFLICT", failure, null));
             if (successful || (xid + "=heuristic").equals(vote)) {
                 transaction.completion.children().recordEscape(failure);
@@ -393,6 +395,20 @@ public final class AssentPropagation {
                 return true;
             } catch (AssentException e) {
                 return false;
+            }
+        }
+
+        /** The response may be that of a gateway, or of a page to which the client was redirected after the vote. */
+        private boolean lacksVote() {
+            try {
+                TransactionState state = jta.client().status(xid);
+                if (state.status().equals("ACTIVE")) { // the service reports an ordinary rollback after its response
+                    jta.client().post("/transaction/rollback", Map.of("xid", xid), null);
+                    state = jta.client().status(xid);
+                }
+                return state.status().matches("ROLLING_BACK|ROLLED_BACK") && state.outcome().isEmpty();
+            } catch (AssentException e) {
+                return e.code().equals("TXN_NOT_FOUND");
             }
         }
     }
@@ -444,14 +460,18 @@ public final class AssentPropagation {
          * @param required whether its path requires a transaction, for which a lookup has no reason
          */
         public void checkSuccess(Exception exception, boolean required) {
-            if (safe || jta.activeTransaction() != transaction || transaction.delegate.getRollbackOnly()) {
+            if (jta.activeTransaction() != transaction || transaction.delegate.getRollbackOnly()) {
                 return;
             }
             if (exception != null) {
-                jta.reportListedDoubt(DoubtfulWork.FAILED_REQUESTS, transaction.describeRequest() + " has thrown "
-                        + exception.getClass().getName() + ", but reports success, so its caller commits. Let the "
-                        + "@ExceptionHandler respond with an error status");
-            } else if (required && !transaction.hasCalledOthers && transaction.completion.branches().stream()
+                String reason = transaction.describeRequest() + " has thrown " + exception.getClass().getName()
+                        + ", but reports success, so its caller commits. Let the @ExceptionHandler respond with an error status";
+                if (!safe) {
+                    jta.reportListedDoubt(DoubtfulWork.FAILED_REQUESTS, reason);
+                } else if (hasWork()) {
+                    jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, reason);
+                }
+            } else if (required && !safe && !transaction.hasCalledOthers && transaction.completion.branches().stream()
                     .noneMatch(branch -> branch.lease == null || branch.lease.tables().mayHaveChangedRows())) {
                 jta.reportListedDoubt(DoubtfulWork.FAILED_REQUESTS, transaction.describeRequest() + " requires a transaction and "
                         + "reports success, but has changed no row in it, so its caller commits alone. Decline with an error "
@@ -465,6 +485,15 @@ public final class AssentPropagation {
                 jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "a filter or interceptor reports success for "
                         + "a joined request, so its caller commits alone. A cached response may be that of work which has been "
                         + "rolled back: let requests with Assent-Transaction pass caches and duplicate filters");
+            }
+        }
+
+        /** Not part of the API. The request has followed a redirect, and reports success without any work. */
+        public void reportIdleRedirect() {
+            if (!safe) {
+                jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, transaction.describeRequest() + " reports "
+                        + "success without a write, after a redirect, so its caller commits alone. Instead of redirecting to a "
+                        + "login or error page, respond with an error status");
             }
         }
 

@@ -27,6 +27,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * server knows whether a query's function has written, so it is asked about a route's first queries outside the guard.
  */
 final class UnguardedWrites implements HandlerWatch.Factory {
+    private static final Set<Integer> SEEMING_REFUSALS = Set.of(400, 402, 404, 410, 412, 422);
     private static final int CHECKED_QUERIES = 100;
     private static final boolean HAS_ENTITIES = BootClasses.HAS_HIBERNATE && BootClasses.HAS_JPA;
 
@@ -262,6 +263,11 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             takeWorkerResult();
             if (!hasEntered && guardStatus == 200 && status / 100 == 2 && status != 202) {
                 checkMissingGuard();
+            }
+            if (isAction() && SEEMING_REFUSALS.contains(status) && headers.apply("Assent-Attempt") != null) {
+                doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " responds with " + status
+                        + ", so the coordinator repeats it, and its transaction waits. To refuse the call, respond with 409 or "
+                        + "throw Guard.Refusal");
             }
             if (guardStatus == 200 || status / 100 != 2 || status == 202) {
                 return status;

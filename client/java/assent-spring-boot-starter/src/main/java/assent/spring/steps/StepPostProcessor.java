@@ -118,6 +118,7 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
                     + "with that step, as those of Feign and of repositories do not. Declare the step in a class of your own");
         }
         if (methods.isEmpty()) {
+            warnOfInterface(bean, name);
             return bean;
         }
         Map<Method, BoundStep> declared = new HashMap<>();
@@ -127,6 +128,16 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
             verify(declared.values());
         }
         return proxy;
+    }
+
+    /** It is not refused, because a client of Feign may share its public interface with the service that has the step. */
+    private void warnOfInterface(Object bean, String name) {
+        if (Proxy.isProxyClass(bean.getClass())
+                && Stream.of(bean.getClass().getInterfaces()).anyMatch(type -> !findAnnotated(type).isEmpty())) {
+            System.getLogger("assent.spring").log(Level.WARNING, "This may be a mistake: {0}", "an interface of the bean '" + name
+                    + "' declares a step, which has no effect on a proxy such as a repository, so no callback runs. Declare "
+                    + "the step in a class of your own");
+        }
     }
 
     /** A new instance must know all steps for their callbacks, so lazy beans are created too. */

@@ -19,6 +19,7 @@ import java.util.List;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.springframework.core.Ordered;
 import org.springframework.web.filter.OncePerRequestFilter;
 
@@ -33,6 +34,7 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
     private final SpringInternals.Hooks hooks;
     private final RequiredPaths required;
     private final Set<String> warnedRoutes = ConcurrentHashMap.newKeySet();
+    private final AtomicBoolean hasRefused = new AtomicBoolean();
 
     JoinFilter(AssentPropagation propagation, RequiredPaths required) {
         this.propagation = propagation;
@@ -84,6 +86,10 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
         try {
             String header = request.getHeader(AssentPropagation.TRANSACTION_HEADER);
             if (header == null) {
+                if (!hasRefused.getAndSet(true)) {
+                    LOG.log(Level.WARNING, "A request to {0} is refused with 400, because it has no transaction. If its sender "
+                            + "ignores that, the sender commits alone", formatHeader(request.getRequestURI()));
+                }
                 throw new JoinException(400, "this path requires a transaction, but the request has no Assent-Transaction: send "
                         + "it from the transaction's thread, with a client that assent intercepts", null);
             }

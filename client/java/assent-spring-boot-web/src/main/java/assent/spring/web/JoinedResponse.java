@@ -99,6 +99,8 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
         if (status / 100 == 2 || status == SC_NOT_MODIFIED) {
             if (isIntercepted() && !joined.hasWork()) {
                 joined.reportInterception();
+            } else if (String.valueOf(request.getQueryString()).contains("assent-redirect=") && !joined.hasWork()) {
+                joined.reportIdleRedirect();
             }
             synchronizations.vote();
         } else if (status == SC_UNAUTHORIZED) {

@@ -1,6 +1,7 @@
 package assent.spring.web;
 
 import jakarta.servlet.http.HttpServletRequest;
+import java.lang.System.Logger.Level;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
 import java.util.function.UnaryOperator;
@@ -13,15 +14,18 @@ import org.springframework.util.StringUtils;
 final class RequiredPaths {
     private final AntPathMatcher matcher = new AntPathMatcher();
     private final List<String> patterns;
+    private volatile boolean hasWarned;
 
     RequiredPaths(List<String> entries) {
         for (String entry : entries) {
-            if (!entry.matches("/[^{}?]*")) { // it would never match, and so protect nothing
+            if (!entry.matches("(?!.*/\\.[*+])/[^{}?\\\\\\[\\]^|]*")) { // it would never match, and so protect nothing
                 throw new IllegalArgumentException("assent.propagation.required: '" + entry + "' is not a path such as /credit "
                         + "or /accounts/*/credit, in which * matches within a segment and ** any number of segments");
             }
         }
-        this.patterns = entries.stream().map(entry -> normalize(entry, segment -> segment)).toList();
+        this.patterns = entries.stream()
+                .flatMap(entry -> Stream.of(normalize(entry, segment -> segment), normalize(entry, RequiredPaths::decode)))
+                .distinct().toList();
     }
 
     boolean isEmpty() {
@@ -39,9 +43,18 @@ final class RequiredPaths {
         String below = request.getPathInfo() == null ? "" : request.getPathInfo();
         String sent = normalize(request.getRequestURI(), RequiredPaths::decode);
         String routed = removePrefix(sent, normalize(request.getContextPath(), RequiredPaths::decode));
-        return Stream.of(routed, below.isEmpty() ? routed : removePrefix(routed, request.getServletPath()),
-                        normalize(request.getServletPath() + below, segment -> segment))
-                .distinct().anyMatch(path -> patterns.stream().anyMatch(pattern -> matcher.match(pattern, path)));
+        boolean isRequired = Stream.of(routed, below.isEmpty() ? routed : removePrefix(routed, request.getServletPath()),
+                        normalize(request.getServletPath() + below, segment -> segment)).distinct().anyMatch(this::isListed);
+        if (!isRequired && !hasWarned && !sent.equals(routed) && isListed(sent)) { // a route may repeat the context path
+            hasWarned = true;
+            System.getLogger("assent.spring").log(Level.WARNING, "An entry of assent.propagation.required seems to include the "
+                    + "context path {0}, and so protects nothing. Remove that prefix", request.getContextPath());
+        }
+        return isRequired;
+    }
+
+    private boolean isListed(String path) {
+        return patterns.stream().anyMatch(pattern -> matcher.match(pattern, path));
     }
 
     /** Without empty segments, and so without a trailing slash. */

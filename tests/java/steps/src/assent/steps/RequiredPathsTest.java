@@ -1,0 +1,64 @@
+package assent.steps;
+
+import static assent.steps.LateCommitChecks.assertWarns;
+import static assent.steps.Service.POSTGRESQL;
+import static assent.steps.Shop.store;
+import static assent.steps.StepsTest.assertRefused;
+import static assent.steps.StepsTest.collectWarnings;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import assent.steps.Shop.Code;
+import assent.steps.Shop.Way;
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpResponse;
+import java.util.List;
+import java.util.Set;
+import org.junit.jupiter.api.Test;
+
+/** Requests that report success, or are ignored, although the work that their caller expects has not been done. */
+class RequiredPathsTest {
+    private static Service start(String required) {
+        return new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.propagation.required=" + required);
+    }
+
+    private static int post(String url) throws Exception {
+        return HttpClient.newHttpClient().send(HttpRequest.newBuilder(URI.create(url)).POST(HttpRequest.BodyPublishers.noBody())
+                .build(), HttpResponse.BodyHandlers.discarding()).statusCode();
+    }
+
+    @Test
+    void anEntryThatProtectsNothingIsReported() {
+        for (String entry : List.of("/run/.*", "/run/[0-9]+")) {
+            assertRefused("is not a path", () -> start(entry));
+        }
+        try (Service s = start("/shop/run/*,/caf%C3%A9")) {
+            assertEquals(List.of("/shop/caf%C3%A9"), collectWarnings("assent.spring", "A request to {0} is refused",
+                    () -> assertEquals(List.of(400, 400), List.of(post(s.url + "/caf%C3%A9"), post(s.url + "/caf%C3%A9")))));
+            assertEquals(List.of("/shop"),
+                    collectWarnings("assent.spring", "An entry of", () -> post(s.url + "/run/" + store(() -> { }))));
+        }
+    }
+
+    @Test
+    void aSuccessAfterARedirectOrAnExceptionIsReported() {
+        try (Service s = start("/other")) {
+            s.jta.setIntendedWork(Set.of());
+            int account = Service.openAccount(POSTGRESQL);
+            RepetitionChecks http = new RepetitionChecks(s, s, true);
+            Code nothing = () -> { };
+            Code take = () -> s.stock.take(account, 1, Way.JDBC);
+            assertWarns(s, "after a redirect",
+                    () -> s.run(true, () -> http.follow("POST", http.redirect(307, nothing, nothing))));
+            assertWarns(s, null, () -> s.run(true, () -> http.follow("POST", http.redirect(307, nothing, take))));
+            for (Code work : List.of(nothing, take)) {
+                URI uri = URI.create(s.url + "/run/" + store(() -> {
+                    work.run();
+                    throw new ArithmeticException();
+                }));
+                assertWarns(s, work == take ? "has thrown" : null, () -> s.run(true, () -> http.follow("GET", uri)));
+            }
+        }
+    }
+}
