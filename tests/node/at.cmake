@@ -23,7 +23,7 @@ foreach(kind postgresql mariadb)
             databases/at_claims_random.c databases/at_claims_released.c databases/at_claims_seata.c
             databases/at_claims_writers.c databases/at_claims_exact.c databases/at_claims_dump.c
             databases/at_claims_property.c databases/at_claims_postgresql.c databases/at_claims_schema.c
-            databases/at_claims_migration.c databases/at_claims_unrecorded.c
+            databases/at_claims_migration.c databases/at_claims_unrecorded.c databases/at_claims_surprises.c
             LIBS guard_server assent_at at_released PkgConfig::GUARD_${package} Threads::Threads
             TIMEOUT 1800 LABEL database)
         target_include_directories(test_at_${kind} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/databases)

@@ -124,6 +124,50 @@ begin
         from assent_at_lock where xid = x and seq is not null;
 end
 --//
+-- MariaDB also fires the trigger of a row that UPDATE IGNORE skips.  Remove such records, after which the row still had its
+-- old image.  The next record of its key shows that, or with `reads_table` the row itself.  The change of a key is a delete and
+-- the insert that follows it.  A writer without triggers could make a real pair look skipped, so only the records prove that.
+create or replace procedure assent_at_remove_skipped(x varchar(128) charset utf8mb4, reads_table bool) modifies sql data
+begin
+    declare record, partner bigint;
+    declare t varchar(64) charset utf8mb4;
+    declare row_key text charset utf8mb4;
+    declare image, query longtext charset utf8mb4;
+    declare done bool;
+    declare candidates cursor for
+        select u.seq, if(u.op = 'd', u.next_seq, null), e.tbl, u.old_key, u.old
+        from (select b.*, lead(op) over of_table next_op, lead(seq) over of_table next_seq,
+                     lead(seq) over of_key later_seq, lead(md5(old)) over of_key later_old
+              from assent_at_undo b where xid = x
+              window of_table as (partition by tbl order by seq),
+                     of_key as (partition by tbl, md5(ifnull(old_key, new_key)) order by seq)) u
+        join assent_at_enrolled e on e.id = u.tbl
+        where if(u.op = 'd', u.next_op = 'i', u.old_key = u.new_key and u.old <> u.new)
+        and if(reads_table, u.later_seq is null, u.later_old = md5(u.old));
+    declare continue handler for not found set done = true;
+    open candidates;
+    each_record: loop
+        set done = false;
+        fetch candidates into record, partner, t, row_key, image;
+        if done then
+            leave each_record;
+        end if;
+        if reads_table then
+            set query = concat('select ', assent_at_image(t, '', false), ' into @assent_at_found from ', assent_at_quote(t),
+                               ' where ', row_key, ' for update'), @assent_at_found = null;
+            execute immediate query;
+            if not binary @assent_at_found <=> image then
+                iterate each_record;
+            end if;
+            update assent_at_branch set state = 8 where xid = x and state = 3 and partner is not null;
+        end if;
+        delete from assent_at_undo where xid = x and seq in (record, partner);
+    end loop;
+    -- Or assent_at_collect_changes() would copy them again.
+    update assent_at_lock l force index (xid) set seq = null
+        where xid = x and seq is not null and not exists (select 1 from assent_at_undo u where u.xid = x and u.seq = l.seq);
+end
+--//
 --end
 -- An UPDATE that changes nothing is not written, but on MariaDB its trigger sees a new value in each column with
 -- ON UPDATE CURRENT_TIMESTAMP.  Could these be the images of such an update?
@@ -267,7 +311,7 @@ end
 --//
 -- Give the images that `x` has of the altered table `n` the columns that were added, or fail.  Held rows cannot be
 -- written, so a row that still exists has the values that the migration gave it.  The values of a deleted row are
--- known only if all rows agree.
+-- known only if all rows agree, and a single row proves nothing about a computed default.
 create or replace procedure assent_at_widen_images(x varchar(128) charset utf8mb4, n int) modifies sql data
 begin
     declare t varchar(64) charset utf8mb4 default (select tbl from assent_at_enrolled where id = n);
@@ -304,6 +348,13 @@ begin
         if @assent_at_count <> 1 then
             signal sqlstate 'ZA004' set message_text = said;
         end if;
+        set query = concat('select count(*) into @assent_at_count from (select 1 from ', assent_at_quote(t), ' limit 2) v');
+        execute immediate query;
+        if @assent_at_count = 1 and exists (select 1 from information_schema.columns where table_schema = database()
+                and table_name = t and locate(assent_at_quote(column_name), added)
+                and (lower(column_default) regexp '^(?!current_timestamp)[^'']*[(]' or extra like '%auto_increment%')) then
+            signal sqlstate 'ZA004' set message_text = said;
+        end if;
     end if;
     set first_shape = assent_at_shape(t);
     update assent_at_undo set shape = first_shape where xid = x and tbl = n;
@@ -327,7 +378,20 @@ begin
         end if;
         call assent_at_widen_images(x, altered);
     end loop;
+--if mariadb
+    if exists (select 1 from assent_at_undo where xid = x and old is not null group by tbl, md5(old) having count(*) > 1) then
+        call assent_at_remove_skipped(x, false);
+    end if;
+    begin
+        declare exit handler for sqlstate 'ZA003' begin
+            call assent_at_remove_skipped(x, true);
+            call assent_at_compare_rows(x, true, differing, said);
+        end;
+        call assent_at_compare_rows(x, true, differing, said);
+    end;
+--else
     call assent_at_compare_rows(x, true, differing, said);
+--end
     call assent_at_replay_changes(x, causes, said);
     set again = false;
     if said is not null and causes = '' then

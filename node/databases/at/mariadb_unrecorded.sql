@@ -140,7 +140,7 @@ search: begin
     declare depth, place, found int default 0;
     declare x varchar(128) charset utf8mb4 collate utf8mb4_nopad_bin default @assent_at_xid;
     declare named bool default true;
-    declare recorded, is_table, exempt, plain_inserts bool;
+    declare recorded, is_table, exempt, plain_inserts, has_handler, has_after bool default false;
     set group_concat_max_len = 16777216, direct = false, allowed = false, seen = '';
     select group_concat(convert(routine_name using utf8mb4) separator ' ') into functions from information_schema.routines
         where routine_schema = database() and routine_type = 'FUNCTION' and routine_name not like 'assent\_at\_%';
@@ -153,6 +153,7 @@ search: begin
         -- Where a string ends can depend on the SQL mode, and the catalog shows routines without their escapes.
         set statements = concat(body, ';', if(locate('''', body) or locate('\\''', statements), concat(statements, ';'), '')), more = null;
         set plain_inserts = statements regexp '(?i)\\b(values?|select)\\b' and not statements regexp '(?i)\\bduplicate\\b';
+        set has_handler = has_handler or named and statements regexp '(?i)\\bhandler\\s+for\\s+(?!not\\s+found\\s+\\w)';
         if named and statements regexp '(?i)(?<![.`])\\bexecute\\s|(^|;)\\s*use\\b' then
             set target = '';
         end if;
@@ -245,11 +246,22 @@ search: begin
                         and if(verb in ('delete', 'replace'), delete_rule, update_rule) not in ('RESTRICT', 'NO ACTION')
                         and if(referenced_table_name = t, assent_at_is_unrecorded(s, table_name)
                                or exists (select 1 from assent_at_enrolled e where binary e.tbl = r.table_name), false);
+                    select concat_ws('\n;', more, group_concat(concat(
+                            if(verb in ('delete', 'replace') and delete_rule = 'CASCADE', 'delete from ', 'update '),
+                            assent_at_quote(constraint_schema), '.', assent_at_quote(table_name)) separator '\n;'))
+                        into more from information_schema.referential_constraints
+                        where constraint_schema = s and referenced_table_name = t
+                        and if(verb in ('delete', 'replace'), delete_rule, update_rule) not in ('RESTRICT', 'NO ACTION');
                 end if;
                 if not no_triggers and kind is not null then
                     call assent_at_read_triggers(s, t, case verb when 'update' then 'u' when 'delete' then 'd' when 'insert' then 'iu'
                                                        else 'iud' end, body);
                     set target = if(body is not null and s <> database(), '', target), more = concat_ws('\n;', more, body);
+                    if found and body is not null and not has_after then
+                        select count(*) > 0 into has_after from information_schema.triggers
+                            where event_object_schema = s and event_object_table = t and action_timing = 'AFTER'
+                            and trigger_name not like 'assent\_at\_%';
+                    end if;
                 end if;
             end loop;
         end loop;
@@ -258,6 +270,8 @@ search: begin
             set statements = functions, named = false;
         end if;
     end while;
+    -- If the user's AFTER trigger fails, ours does not fire, and the handler of a function or trigger keeps the row.
+    set target = if(has_handler and has_after, '', target);
 end
 --//
 -- The bodies of the user's triggers that the recorded changes of `x` have fired; NULL: there are none.  `whose`:

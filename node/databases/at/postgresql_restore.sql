@@ -231,6 +231,11 @@ begin
     if incomplete > 0 then
         execute format('select exists (select from only %s t where (%s) collate "C" <> $1)', rel, tail) into varies using sample;
     end if;
+    if incomplete > 0 and not varies then -- a single row proves nothing, unless ADD COLUMN has stored one value for all
+        execute format('select count(*) = 1 and bool_or(%s) from (select * from only %s limit 2) t', (
+            select coalesce(string_agg(format('t.%I is not null', attname), ' or '), 'false') from pg_attribute
+            where attrelid = rel and attname = any (added) and not atthasmissing), rel) into varies;
+    end if;
     if sample is null or varies then
         raise exception 'table % was altered after % had changed it, and the values of % are unknown for the rows that are gone: '
             'take its rows back by hand', rel, xid, array_to_string(added, ', ') using errcode = 'ZA004';
@@ -299,27 +304,50 @@ exception when integrity_constraint_violation then
     raise exception 'the rows of % cannot be taken back: %', xid, sqlerrm using errcode = 'ZA003';
 end $$
 --//
+-- Has a column been altered since the branch whose row has this xmin, although the table has kept its shape?  ALTER TYPE with
+-- USING or the renamed values of an enum may have given the images another meaning.  One new value of an enum does not.
+create or replace function assent_at.has_altered_column(xid text, written xid) returns boolean language plpgsql
+set search_path = pg_catalog, pg_temp as $$
+begin
+    return exists (select from (select u.rel, u.shape from assent_at.undo u where u.xid = $1
+                                union select l.rel, l.shape from assent_at.lock l where l.xid = $1 and l.seq is not null) t
+        cross join lateral (select xmin, attname, atttypid from pg_attribute
+                            where attrelid = coalesce(pg_partition_root(t.rel), t.rel) and attnum > 0 offset 0) a
+        where case when age(a.xmin) between 0 and age(written) - 1
+                   then a.attname <> all (coalesce(assent_at.added_columns(t.rel, t.shape), '{}'))
+                        and exists (select from pg_index i join pg_class c on c.oid = i.indexrelid -- the table was rewritten
+                                    where i.indrelid = t.rel and i.indisprimary and age(c.xmin) between 0 and age(written) - 1)
+                   when a.atttypid >= 16384 then (select count(*) > 1 from pg_enum e where e.enumtypid = a.atttypid
+                                                  and age(e.xmin) between 0 and age(written) - 1) end);
+end $$
+--//
 -- The decision is rollback: give the rows of the transaction back as it found them, all or none.
 -- It takes back all its branches in this database at once, because one may have changed what
 -- another one left.
 --
 -- A branch that check_commit() has marked gets state 8, and so does this one if the user's triggers write a table without
--- records during the rollback.  Only a caller that sets `assent_at.report_unrecorded` gets the result UNRECORDED for it,
--- because nodes of release 4 and earlier would read that as COMMITTED.
+-- records, or remove a large object, during the rollback.  Only a caller that sets `assent_at.report_unrecorded` gets the result
+-- UNRECORDED for it, because nodes of release 4 and earlier would read that as COMMITTED.
 create or replace function assent_at.restore_exactly(x text, b text) returns table (xid text, branch text, result text)
 language plpgsql set lock_timeout = '2s' set enable_seqscan = off set jit = off as $$
 #variable_conflict use_column
 declare
     s smallint;
+    is_altered boolean;
+    locks record;
 begin
     insert into assent_at.branch (xid, branch, state, token) values (x, b, 4, 0) on conflict do nothing;
     select g.state into s from assent_at.branch g where g.xid = x and g.branch = b for update;
     if s = 1 then
         perform from assent_at.branch g where g.xid = x order by g.branch for update;
-        update assent_at.branch g set state = case when g.calls < 0 then 8 else 3 end, update_time = now()
+        is_altered := assent_at.has_altered_column(x, (select g.xmin from assent_at.branch g where g.xid = x and g.state = 1
+                                                       order by pg_catalog.age(g.xmin) desc limit 1));
+        update assent_at.branch g set state = case when g.calls < 0 or is_altered then 8 else 3 end, update_time = now()
             where g.xid = x and g.state = 1;
         perform assent_at.restore_rows(x);
-        if cardinality(assent_at.find_unrecorded((assent_at.read_locks()).for_rows)) > 0 then
+        locks := assent_at.read_locks();
+        if cardinality(assent_at.find_unrecorded(locks.for_rows)) > 0
+           or 'pg_catalog.pg_largeobject'::regclass = any (locks.exclusive) then
             update assent_at.branch g set state = 8 where g.xid = x and g.branch = b;
         end if;
         select g.state into s from assent_at.branch g where g.xid = x and g.branch = b;

@@ -561,13 +561,22 @@ static void empty_database(void)
 int at_claims_all(int (*own)(void))
 {
     /* The first leaves nothing behind, and the second enrols acc before any other table. */
-    int (*const groups[])(void) = {at_claims_released_run,  at_claims_run,          at_claims_dump_run,
-                                   at_claims_writers_run,   at_claims_random_run,   at_claims_seata_run,
-                                   at_claims_exact_run,     at_claims_schema_run,   at_claims_unrecorded_run,
-                                   at_claims_migration_run, at_claims_property_run, own};
+    int (*const groups[])(void) = {at_claims_released_run,
+                                   at_claims_run,
+                                   at_claims_dump_run,
+                                   at_claims_writers_run,
+                                   at_claims_random_run,
+                                   at_claims_seata_run,
+                                   at_claims_exact_run,
+                                   at_claims_schema_run,
+                                   at_claims_unrecorded_run,
+                                   at_claims_migration_run,
+                                   at_claims_surprises_run,
+                                   at_claims_property_run,
+                                   own};
     int failures = 0;
     if (getenv("ASSENT_AT_MIGRATIONS") != NULL)
-        return at_claims_run() + at_claims_migration_run();
+        return at_claims_run() + at_claims_migration_run() + at_claims_surprises_run();
     if (getenv("ASSENT_AT_WRITES") != NULL)
         return at_claims_unrecorded_run();
     if (getenv("ASSENT_AT_SEEDS") != NULL)

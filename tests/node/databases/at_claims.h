@@ -93,7 +93,8 @@ void at_accounts(void *conn);
 #define at_run(name, tests) at_run_group(name, tests, sizeof(tests) / sizeof(tests)[0])
 int at_run_group(const char *name, const struct CMUnitTest *tests, size_t n);
 /* Run all claims, and then `own`; or only the seeds that at_claims_property.c is asked for; or, with
- * ASSENT_AT_MIGRATIONS in the environment, only the basic claims and those of at_claims_migration.c; or, with
+ * ASSENT_AT_MIGRATIONS in the environment, only the basic claims and those of at_claims_migration.c and
+ * at_claims_surprises.c; or, with
  * ASSENT_AT_WRITES, only those of at_claims_unrecorded.c. */
 int at_claims_all(int (*own)(void));
 int at_claims_released_run(void);
@@ -105,6 +106,7 @@ int at_claims_exact_run(void);
 int at_claims_schema_run(void);
 int at_claims_migration_run(void);
 int at_claims_unrecorded_run(void);
+int at_claims_surprises_run(void);
 int at_claims_dump_run(void);
 int at_claims_property_run(void);
 int at_claims_postgresql_run(void);
