@@ -417,3 +417,15 @@ def test_a_cancelled_scope_of_anyio_rolls_a_message_back(assent_node, service):
             assert (await client.state(xid, wait=90)).status == "ROLLED_BACK"
 
     asyncio.run(main())
+
+
+def test_a_cancellation_after_the_commit_of_a_message_is_logged(assent_node, service, caplog):
+    async def main():
+        async with assent.AsyncClient(assent_node.url) as client:
+            with service.connect() as db, pytest.raises(asyncio.CancelledError):
+                async with client.message_on_commit(db, [Step("")], query_url=service.url):
+                    db.execute("insert into note values ('cancelled')")
+                    asyncio.current_task().cancel()
+
+    asyncio.run(main())
+    assert "may have committed despite CancelledError" in caplog.text

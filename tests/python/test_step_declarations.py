@@ -718,3 +718,32 @@ def test_a_step_without_a_transaction_reports_a_rollback(request, caplog, server
     step = assent.Steps(request.getfixturevalue(server).connect).saga_step(compensate=move, require_transaction=False)(move)
     with stacks.expect_report(report, "commits after a rollback or deadlock", caplog):
         step()
+
+
+def test_a_mounted_application_gets_its_own_callbacks(sqlite, assent_client):
+    def declare(app, path):
+        steps = assent.Steps(sqlite.connect, url=url + path, key=KEY)
+        app.add_middleware(assent.fastapi.JoinMiddleware, steps=steps, client=assent_client)
+        return steps.saga_step(compensate=lambda _: undone.append(path), name="reserve")(lambda _: None)
+
+    undone, outer, inner = [], fastapi.FastAPI(), fastapi.FastAPI()
+    outer.mount("/stock", inner)
+    with serve_asgi(outer) as url:
+        with pytest.raises(KeyError), assent_client.transaction() as tx:
+            for step in declare(outer, ""), declare(inner, "/stock"):
+                step()
+            raise KeyError
+        assert assent_client.state(tx.xid, wait=90).status == "ROLLED_BACK"
+    assert undone == ["/stock", ""]
+
+
+def test_a_confirm_without_a_transaction_sees_the_work_of_its_step(sqlite):
+    def hold(session):
+        session.add(stacks.Account(id="held", balance=1))
+
+    def confirm(session):
+        session.execute(sqlalchemy.text("update account set balance = 2"))
+
+    sessions = orm.sessionmaker(sqlalchemy.create_engine(sqlite.url, poolclass=sqlalchemy.NullPool), autoflush=False)
+    assent.Steps(sessions).tcc_step(confirm=confirm, cancel=lambda _: None, require_transaction=False)(hold)()
+    assert sqlite.run("select balance from account") == [(2,)]

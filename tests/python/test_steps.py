@@ -325,6 +325,19 @@ def test_a_nested_step_has_its_own_transaction(shop, client):
     assert (shop.events, shop.server.balance(inner)) == ([("saga", 7), ("undo", 7)], 0)
 
 
+@for_kinds(["fastapi-asyncpg-postgresql", "asgi-mysqlclient-mariadb"])
+def test_a_write_after_a_nested_step_is_logged(shop, client, caplog):
+    async def call_inner(handle):
+        await shop.call(shop.saga, 7, inner)
+        await shop.add(handle, 1)
+        return 1
+
+    shop.server.run("insert into account values (%s, 0)", [inner := shop.account + "+"])
+    shop.inside["tcc"] = call_inner
+    with stacks.expect_report("logged", "nevertheless compensated first", caplog), client.transaction():
+        shop.send((shop.tcc, 1))
+
+
 @for_kinds(["fastapi-asyncpg-postgresql", "fastapi-pymysql-mariadb", "asgi-mysqlclient-mariadb"])
 def test_a_cancel_during_the_step_waits_for_it(shop, client):
     def wait_for_cancel(_):

@@ -426,6 +426,40 @@ def test_the_leader_commits_a_branch_whose_connection_is_lost(proxy, bank, lost,
     bank.check(75, 125)
 
 
+@pytest.mark.parametrize("is_nested, wait, is_strict", [(False, 0, False), (False, 90, True), (True, 90, False)])
+def test_a_lost_branch_is_reported(proxy, bank, monkeypatch, caplog, is_nested, wait, is_strict):
+    def lose_branch(forward):
+        for (gid,) in bank.servers[0].run("select gid from pg_prepared_xacts where strpos(gid, %s) > 0", [owner.xid]):
+            bank.servers[0].run(f"rollback prepared '{gid}'")
+        return forward()
+
+    monkeypatch.setattr(_transaction, "REPORT_SECONDS", 90)
+    proxy.faults[COMMIT] = lose_branch
+    with assent.Client(proxy.url, timeout=180) as client, stacks.expect_report("logged", "the outcome HEURISTIC", caplog):
+        with pytest.raises(assent.OutcomeUnknown) if is_strict else contextlib.nullcontext():
+            with client.transaction(wait=wait, strict=is_strict) as tx:
+                with client.transaction(parent=tx.xid) if is_nested else contextlib.nullcontext(tx) as owner:
+                    bank.transfer(owner)
+    bank.check(100, 125)
+
+
+def test_a_cancelled_rollback_still_reaches_the_cluster(assent_node, bank):
+    async def main():
+        connections = [await server.connect_async() for server in bank.servers]
+        async with assent.AsyncClient(assent_node.url) as client:
+            with pytest.raises(asyncio.CancelledError):
+                async with client.transaction(timeout_ms=3_600_000) as tx:
+                    await transfer_async(bank, tx, connections)
+                    asyncio.current_task().cancel()
+                    raise KeyError
+            assert (await client.state(tx.xid)).status in ("ROLLING_BACK", "ROLLED_BACK")
+        await connections[0].close()
+        connections[1].close()
+
+    asyncio.run(main())
+    bank.check(100, 100)
+
+
 async def transfer_async(bank, tx, connections):
     for server, connection, amount in zip(bank.servers, connections, (-25, 25)):
         await tx.join(server.name, connection)

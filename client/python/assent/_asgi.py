@@ -170,7 +170,10 @@ class JoinMiddleware:
         current.set(RequestScope())
         try:
             if self._steps is not None and (found := PATH.search(scope["path"])):
-                await self._serve_callback(scope, receive, send, self._steps, found[1])
+                if self._steps._is_for_mounted(scope["path"][: found.start()], found[1]):
+                    await self._app(scope, receive, send)
+                else:
+                    await self._serve_callback(scope, receive, send, self._steps, found[1])
             elif JOINED in scope:  # by the application on which this one is mounted
                 current.set(previous)
                 await self._app(scope, receive, send)

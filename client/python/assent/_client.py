@@ -22,7 +22,7 @@ from ._handler_scope import check_new_xid
 from ._json import decode, encode, name_fields
 from ._local import is_connector, open_local
 from ._requests import begin_new, check_urls, report
-from ._scope import install_early_hooks, warn_once
+from ._scope import install_early_hooks, log, warn_once
 from ._single_use import SingleUse, make_context
 from ._state import State, await_end, fetch_state, limit_wait_ms, parse_state
 from ._transaction import AsyncTransaction, Mode, Transaction
@@ -250,6 +250,9 @@ class AsyncClient(BaseClient):
                 is_committing = True
             watch_submission()
         except (Exception, asyncio.CancelledError) as error:
+            if is_committing and not isinstance(error, Exception):
+                error.add_note(note := f"the message {xid} and its work may have committed despite CancelledError")
+                log.warning("%s: ask for its state before you repeat the work", note)
             if is_committed:  # a hook has failed
                 raise
             # Only the rows can tell: the block may have committed by itself, or a proxy may have lost the response.

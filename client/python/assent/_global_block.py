@@ -110,7 +110,7 @@ async def run_global(
         if tx._may_block_callbacks():
             await tx._finish_steps_here()
         else:
-            tx.state = await await_end(transport, tx.state, deadline)
+            tx.state = await await_end(transport, tx.state, max(deadline, time.monotonic() + tx._min_wait))
         if tx._has_children and tx._has_nested:
             tx.state = await await_descendants(transport, tx.state, deadline)
         if outer is not None:
@@ -133,3 +133,5 @@ async def run_global(
         await tx._conclude()
     if tx.state.outcome:
         log.warning("transaction %r has the outcome %s", tx.xid, tx.state.outcome)
+    if tx.state.outcome == "HEURISTIC" and is_strict and not is_nested:
+        raise OutcomeUnknown("it has committed, but a database has lost its branch", tx.xid)

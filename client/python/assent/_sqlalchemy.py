@@ -160,6 +160,9 @@ class ConnectionLocal(Local):
     async def flush(self) -> None:
         if self.database.is_fenced and not self.is_active():
             raise Error("CONFLICT", ENDED)
+        await self.write_changes()
+
+    async def write_changes(self) -> None:
         for session in sessions[self._connection]:
             await self._call(session.flush)
 

@@ -10,10 +10,12 @@ import dataclasses
 import functools
 import hashlib
 import hmac
+import itertools
 import json
 import os
 import re
 import urllib.parse
+import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
 
@@ -26,7 +28,7 @@ from ._enclosing import check_inner_block
 from ._errors import Error, Refused
 from ._guarded_block import REFUSALS, GuardedBlock, run_alone, run_transaction
 from ._handler_scope import get_handler_scope
-from ._local import Local, is_connector, open_local
+from ._local import Local, enlisted, is_connector, open_local
 from ._lock_waits import HELD_FOR_STEP, watch_step
 from ._missed_rows import MissedRows
 from ._overwrites import Overwrites, RepeatableOverwrites, StaleRows
@@ -202,6 +204,9 @@ class AsyncStep:
         return run_expected()
 
 
+all_steps: "weakref.WeakSet[Steps]" = weakref.WeakSet()
+
+
 class Steps:
     """The steps of one service.  Pass the object to `JoinMiddleware`, which serves their callbacks."""
 
@@ -228,6 +233,7 @@ class Steps:
         self._settings: tuple[str, list[bytes]] | None = None
         self._is_serving = False
         self._refuses_all = False  # in callbacks, by the setting of the middleware
+        all_steps.add(self)
 
     def saga_step(
         self,
@@ -461,6 +467,9 @@ class Steps:
                 raise Error("TXN_DECIDED", f"the step {declaration.name} was cancelled before it could run")
             if declaration.expects_change():
                 check_missed_rows(declaration, "function", work.local)
+            for database in scope.step_databases:
+                if (enclosing := enlisted.get(id(database.connection))) is not None:
+                    enclosing.inner_tables.update(work.local.written_tables or ())
         except BaseException as error:
             failure = f"the step {declaration.name} has failed with {describe_failure(error)}"
             if tx._scope.failure == HELD_FOR_STEP and not isinstance(error, Error):
@@ -502,6 +511,7 @@ class Steps:
                     yield work
                     execution.check_outcome(work.result)
                     if "confirm" in declaration.callbacks:  # nothing else would call it
+                        await local.write_changes()
                         result = {RESULT: declaration.store_result(work.result)} if declaration.keeps_result else {}
                         await invoke(declaration, "confirm", work, execution._payload["arguments"] | result)
                     await local.flush()
@@ -575,6 +585,18 @@ class Steps:
         raise Error(
             "FOREIGN", f"the step ran in {problem}: check the service's URL, and that the tenant is listed as context"
         )
+
+    def _count_common_segments(self, path: str) -> int:
+        """At the ends of `path` and of its URL, since a proxy may change their beginnings."""
+        url = urllib.parse.urlsplit(self._url or os.environ.get("ASSENT_SERVICE_URL", ""))
+        pairs = zip(urllib.parse.unquote(url.path).rstrip("/").split("/")[::-1], path.split("/")[::-1], strict=False)
+        return len(list(itertools.takewhile(lambda pair: pair[0] == pair[1] != "", pairs)))
+
+    def _is_for_mounted(self, prefix: str, name: str) -> bool:
+        """Whether the path of a callback, which begins with `prefix`, fits another application of this process."""
+        own = self._count_common_segments(prefix)
+        others = [one for one in list(all_steps) if name in one._declarations] if prefix else ()
+        return any(one._count_common_segments(prefix) > own for one in others)
 
     def _is_async(self, name: str) -> bool:
         return name not in self._declarations or self._declarations[name].function.is_async

@@ -9,6 +9,7 @@
 A branch is registered before its work begins, so the cluster knows every branch that a dead application leaves.
 """
 
+import asyncio
 import contextlib
 import secrets
 import time
@@ -25,7 +26,7 @@ from ._handler import current_handler
 from ._local import Local, is_connector, open_local
 from ._lock_waits import branch_owners
 from ._psycopg_hooks import check_hidden_cursors
-from ._requests import COMMITTED, begin_new, check_urls, post_undecided, report, report_heuristic
+from ._requests import COMMITTED, REPORT_SECONDS, begin_new, check_urls, post_undecided, report, report_heuristic
 from ._resource import check_access, check_kind
 from ._rows import Rows
 from ._savepoints import Markers, check_losses, has_work, record_call
@@ -122,6 +123,7 @@ class BaseTransaction:
         self._escape = ""  # why a rollback may not undo everything
         self._steps: list[Execution] = []  # those of this process, in the order of their registration
         self._needs_restoring = False  # an AT branch may have committed
+        self._min_wait = 0.0  # after the commit
         self._has_nested = True  # until the cluster says otherwise
 
     @classmethod
@@ -360,8 +362,11 @@ class BaseTransaction:
             await self._roll_back(error, wait)
             raise
         # A nested transaction has only voted.
-        if self.state.status in COMMITTED and self._mode == "XA" and self._members and await self._commit_branches():
-            self.state = await report(self._transport, "transaction/finished", xid=self.xid) or self.state
+        if self.state.status in COMMITTED and self._mode == "XA" and self._members:
+            if await self._commit_branches():
+                self.state = await report(self._transport, "transaction/finished", xid=self.xid) or self.state
+            else:
+                self._min_wait = REPORT_SECONDS  # only the leader can tell whether that branch is lost
 
     async def _request_commit(self, wait: float, is_nested: bool) -> None:
         """Raise Error only if no attempt has committed."""
@@ -375,6 +380,7 @@ class BaseTransaction:
                 wait_ms=None if finishes else limit_wait_ms(wait),
             )
             self.state, self._has_nested = parse_state(decided), decided.get("nestedCount") != 0
+            self._has_children |= bool(decided.get("nestedCount"))  # also those of parent=
         except Error as refusal:
             if refusal.code in ("TXN_DECIDED", "TXN_NOT_FOUND", "TXN_IN_DOUBT"):
                 await self._resolve_refusal(refusal)
@@ -409,6 +415,14 @@ class BaseTransaction:
         return committed
 
     async def _roll_back(self, cause: BaseException, wait: float) -> None:
+        try:
+            await self._undo(cause, wait)
+        except asyncio.CancelledError as cancellation:  # which anyio's shield does not stop
+            if self.state.status == "ACTIVE":  # its locks would last until the deadline
+                await self._undo(cancellation, 0)
+            raise
+
+    async def _undo(self, cause: BaseException, wait: float) -> None:
         self._scope.has_failed = True
         for member in self._members:
             self._scope.abandoned += member.local.list_handles()
