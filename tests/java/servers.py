@@ -25,7 +25,8 @@ class Servers(contextlib.ExitStack):
             ["loose-innodb-snapshot-isolation=ON"]))  # the default since 11.6
         self.postgresql.execute(f"create role assent login password '{PASSWORD}'; create database bank owner assent")
         self.mariadb.execute(f"create user assent@'127.0.0.1' identified by '{PASSWORD}';"
-                             "grant all on bank.* to assent@'127.0.0.1'; grant process on *.* to assent@'127.0.0.1'")
+                             "grant all on bank.* to assent@'127.0.0.1'; grant process on *.* to assent@'127.0.0.1';"
+                             "grant all on `tenant%`.* to assent@'127.0.0.1'")
 
     def start_pooler(self):
         """PgBouncer before the database `pooled`.  Returns its port."""

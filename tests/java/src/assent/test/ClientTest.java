@@ -106,6 +106,7 @@ class ClientTest {
     void aNullUrlIsRefusedBeforeAnyRequest() {
         assertThrows(IllegalArgumentException.class, () -> CLIENT.saga("null").step(Step.of("pay", null, null)));
         assertThrows(IllegalArgumentException.class, () -> CLIENT.message("null").step(Step.of("pay", null, null)));
+        assertThrows(IllegalArgumentException.class, () -> CLIENT.message("null").submitWith(GUARD, "", (c, call) -> { }));
         CLIENT.saga("null").step(Step.of("skip", "", null)).step(Step.of("sql", null, null).option("resource", "bank-a"));
         try (Tcc tcc = CLIENT.beginTcc("null-url", Duration.ofMinutes(1))) {
             assertThrows(IllegalArgumentException.class, () -> tcc.branch("seat", null, URL, null));
@@ -225,6 +226,39 @@ class ClientTest {
             assertEquals(2, client.clocks().next("invoices"));
             assertEquals(1, client.post("/sequence/invoices", Map.of(), key).path("last").longValue());
         }
+    }
+
+    @Test
+    void theErrorOfAGatewayProvesNothing() throws Exception {
+        for (Fault fault : List.of(Fault.TIME_OUT, Fault.FOREIGN_ERROR)) {
+            try (LossyProxy proxy = new LossyProxy("/sequence/" + fault, fault, Fault.FORBID, fault)) {
+                Clocks clocks = AssentClient.builder(proxy.address()).build().clocks();
+                assertThrows(OutcomeUnknownException.class, () -> clocks.next(fault.name()));
+                assertEquals(2, clocks.next(fault.name()));
+            }
+        }
+    }
+
+    @Test
+    void aBranchWithoutItsTryPreventsTheCommit() throws Exception {
+        try (LossyProxy proxy = new LossyProxy("/transaction/branch", Fault.LOSE_RESPONSE, Fault.FORBID);
+                Tcc tcc = AssentClient.builder(proxy.address()).build().beginTcc("untried", Duration.ofHours(1))) {
+            assertThrows(OutcomeUnknownException.class, () -> tcc.branch("seat", "", "", null));
+            assertEquals("CONFLICT", assertThrows(AssentException.class, () -> tcc.commit(WAIT)).code());
+            tcc.branch("seat", "", "", null);
+            assertEquals("COMMITTED", tcc.commit(WAIT).status());
+        }
+    }
+
+    @Test
+    void closingRollsBackAfterARefusedCommitAndAnInterrupt() throws Exception {
+        try (Tcc tcc = CLIENT.beginTcc("interrupted-tcc", Duration.ofHours(1))) {
+            Thread.currentThread().interrupt();
+            assertEquals("CLOSED", assertThrows(AssentException.class, () -> tcc.commit(WAIT)).code());
+        } finally {
+            assertTrue(Thread.interrupted());
+        }
+        assertEquals("ROLLED_BACK", World.awaitEnd(CLIENT, "interrupted-tcc"));
     }
 
     @Test

@@ -8,6 +8,7 @@ import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
+import java.nio.charset.StandardCharsets;
 import java.util.ArrayDeque;
 import java.util.List;
 import java.util.Queue;
@@ -15,8 +16,8 @@ import java.util.concurrent.Executors;
 
 /** Stands before a node and applies faults, in order, to the requests for one path. */
 public final class LossyProxy implements AutoCloseable {
-    /** {@code FORBID} ends the client's retries at once, as its timeout would later. */
-    public enum Fault { LOSE_REQUEST, LOSE_RESPONSE, FORBID }
+    /** {@code FORBID} ends the client's retries at once, as its timeout would later. The last two replace a response. */
+    public enum Fault { LOSE_REQUEST, LOSE_RESPONSE, FORBID, TIME_OUT, FOREIGN_ERROR }
 
     private final HttpClient http = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
     private final HttpServer server = HttpServer.create(new InetSocketAddress("127.0.0.1", 0), 0);
@@ -50,6 +51,11 @@ public final class LossyProxy implements AutoCloseable {
         }
     }
 
+    private static void respond(HttpExchange exchange, int status, String body) throws IOException {
+        exchange.sendResponseHeaders(status, body.length());
+        exchange.getResponseBody().write(body.getBytes(StandardCharsets.US_ASCII));
+    }
+
     private void forward(HttpExchange exchange, Fault fault) throws IOException {
         try (exchange) {
             HttpRequest.Builder request = HttpRequest.newBuilder(
@@ -60,7 +66,7 @@ public final class LossyProxy implements AutoCloseable {
                 exchange.getRequestHeaders().getOrDefault(name, List.of()).forEach(value -> request.header(name, value));
             }
             if (fault == Fault.FORBID) {
-                exchange.sendResponseHeaders(403, -1);
+                respond(exchange, 403, "{\"success\":false,\"error\":{\"code\":\"FORBIDDEN\"}}");
             } else if (fault != Fault.LOSE_REQUEST) {
                 HttpResponse<byte[]> response;
                 do { // the fault is meant for a request that has taken effect
@@ -69,6 +75,8 @@ public final class LossyProxy implements AutoCloseable {
                 if (fault == null) {
                     exchange.sendResponseHeaders(response.statusCode(), response.body().length);
                     exchange.getResponseBody().write(response.body());
+                } else if (fault != Fault.LOSE_RESPONSE) {
+                    respond(exchange, fault == Fault.TIME_OUT ? 408 : 503, "{\"error\":{\"code\":\"Gateway\"}}");
                 }
             }
         } catch (InterruptedException e) {

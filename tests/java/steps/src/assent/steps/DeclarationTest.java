@@ -297,7 +297,7 @@ class DeclarationTest {
         }
     }
 
-    private static ConfigurableApplicationContext start(Consumer<GenericApplicationContext> beans, String... properties) {
+    static ConfigurableApplicationContext start(Consumer<GenericApplicationContext> beans, String... properties) {
         return new SpringApplicationBuilder(Bare.class).web(WebApplicationType.NONE).properties("assent.nodes=" + Service.NODES,
                 "spring.datasource.url=" + POSTGRESQL, "assent.steps.url=http://127.0.0.1:1", "logging.level.root=off",
                 "assent.steps.served-elsewhere=true", "assent.propagation.key=" + Service.KEY).properties(properties)
@@ -356,7 +356,7 @@ class DeclarationTest {
         try (GenericApplicationContext context = (GenericApplicationContext) start(add(Base.class))) {
             context.registerBean(Cached.class);
             assertTrue(StepsTest.collectWarnings("assent.spring", "This may be", () -> context.getBean(Cached.class)).toString()
-                    .contains("is @Cacheable"));
+                    .matches(".*is @Cacheable.*is created after the start.*"));
         }
     }
 

@@ -48,6 +48,9 @@ public final class Message {
      *     otherwise than the local transaction
      */
     public void submitWith(Guard guard, String queryUrl, Guard.Effect work) throws SQLException {
+        if ((queryUrl == null || queryUrl.isEmpty()) && fields.get("resource") == null) {
+            throw new IllegalArgumentException("queryUrl is empty, so the message would be sent even without a commit");
+        }
         Map<String, Object> prepare = new LinkedHashMap<>(fields);
         prepare.put("queryUrl", queryUrl);
         JsonNode prepared = client.post("/transaction/message/prepare", prepare);

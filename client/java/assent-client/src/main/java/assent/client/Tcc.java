@@ -7,10 +7,14 @@ import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 
 /** A TCC transaction whose tries the application makes. Closing it before a commit rolls it back. */
 public final class Tcc implements AutoCloseable {
     private final Map<String, TryHeaders> tries = Collections.synchronizedMap(new HashMap<>());
+    /** The cluster may have these branches, although the caller has got no headers for their tries. */
+    private final Set<String> untried = ConcurrentHashMap.newKeySet();
     private final AssentClient client;
     private final String xid;
     private final String incarnation;
@@ -20,6 +24,10 @@ public final class Tcc implements AutoCloseable {
         this.client = client;
         this.xid = begun.path("xid").asText();
         this.incarnation = begun.path("incarnation").asText();
+        if (!begun.path("created").asBoolean(true)) {
+            CallSites.warnOnce("beginTcc() has got the xid of an existing transaction. That may have ended, and otherwise its "
+                    + "earlier branches share the decision. Use a new xid for each attempt");
+        }
     }
 
     public String xid() {
@@ -30,8 +38,16 @@ public final class Tcc implements AutoCloseable {
     public Map<String, String> branch(String name, String confirmUrl, String cancelUrl, Object payload) {
         Step.requireUrl("confirmUrl", confirmUrl);
         Step.requireUrl("cancelUrl", cancelUrl);
-        client.post("/transaction/branch", Json.object(
-                "xid", xid, "branch", name, "confirmUrl", confirmUrl, "cancelUrl", cancelUrl, "payload", payload));
+        try {
+            client.post("/transaction/branch", Json.object(
+                    "xid", xid, "branch", name, "confirmUrl", confirmUrl, "cancelUrl", cancelUrl, "payload", payload));
+            untried.remove(name);
+        } catch (OutcomeUnknownException e) {
+            if (!tries.containsKey(name)) {
+                untried.add(name);
+            }
+            throw e;
+        }
         if (tries.containsKey(name)) {
             CallSites.warnOnce("Tcc.branch() has got the same name twice, so the guard skips the second try. Give each piece of "
                     + "work a name of its own, and repeat a try with the headers that it had");
@@ -65,8 +81,20 @@ public final class Tcc implements AutoCloseable {
 
     /** Decides to commit and waits up to {@code wait} for the confirms. */
     public TransactionState commit(Duration wait) {
-        decided = true; // also if the outcome is unknown
-        return LocalTransaction.watchEnclosing(Map.of(), client.postAndWait("/transaction/commit", Map.of("xid", xid), wait));
+        if (!untried.isEmpty()) {
+            throw new AssentException("CONFLICT", "the branches " + untried + " may be registered, and would be confirmed "
+                    + "without a try: repeat branch() and make the try, or roll back", null);
+        }
+        boolean wasDecided = decided;
+        decided = true;
+        TransactionState state;
+        try {
+            state = client.postAndWait("/transaction/commit", Map.of("xid", xid), wait);
+        } catch (AssentException e) {
+            decided = wasDecided || e instanceof OutcomeUnknownException || e.code().startsWith("TXN_");
+            throw e;
+        }
+        return LocalTransaction.watchEnclosing(Map.of(), state);
     }
 
     /** Decides to roll back and waits up to {@code wait} for the cancels. */
@@ -76,7 +104,14 @@ public final class Tcc implements AutoCloseable {
             CallSites.warnOnce("the headers that Tcc.branch() returns were not used. If the try has run without them, a guarded "
                     + "cancel finds no try and leaves its work. Make the try with those headers, through the guard");
         }
-        return client.postAndWait("/transaction/rollback", Map.of("xid", xid), wait);
+        boolean interrupted = Thread.interrupted(); // or the client would send nothing, and the locks would stay
+        try {
+            return client.postAndWait("/transaction/rollback", Map.of("xid", xid), interrupted ? Duration.ZERO : wait);
+        } finally {
+            if (interrupted) {
+                Thread.currentThread().interrupt();
+            }
+        }
     }
 
     @Override

@@ -198,10 +198,11 @@ final class Transport {
                         }
                         return answer.get("data");
                     }
-                    failure = readFailure(target, status, answer.path("error"), xid);
-                    boolean ours = answer.path("error").path("code").isTextual();
-                    uncertain = ours ? status == 500 || status == 502 || status == 504 : status / 100 != 4;
-                    boolean temporary = status == 429 || status == 500 || status >= 502 && status <= 504;
+                    boolean ours = !answer.path("success").asBoolean(true) && answer.path("error").path("code").isTextual();
+                    failure = ours ? readFailure(target, status, answer.path("error"), xid)
+                            : new AssentException("PROTOCOL", "status " + status + " from " + nodes.get(node), null);
+                    uncertain = !ours || status == 500 || status == 502 || status == 504; // a proxy may have forwarded it
+                    boolean temporary = status == 408 || status == 429 || status == 500 || status >= 502 && status <= 504;
                     again = temporary || status == 401 && ++rejections <= 1; // a token may just have expired
                     pauseMs = status == 429 ? 1000 : pauseMs;
                 }
@@ -281,9 +282,6 @@ final class Transport {
 
     /** Throws a refusal from the log, which would have returned an earlier attempt's result. */
     private AssentException readFailure(Target target, int status, JsonNode error, String xid) {
-        if (!error.path("code").isTextual()) {
-            return new AssentException("PROTOCOL", "status " + status + " from " + nodes.get(target.node()), null);
-        }
         AssentException failure = new AssentException(error.get("code").asText(), error.path("message").asText(), null);
         if (failure.code().equals("TXN_NOT_FOUND")) {
             target.binding().checkAbsence(xid);

@@ -543,6 +543,8 @@ final class Completion {
         try {
             return client.post("/transaction/commit" + Children.WAIT, Map.of("xid", xid), null).path("outcome").asText();
         } catch (AssentException e) {
+            AssentJta.LOG.log(Level.WARNING, "A branch of {0} has not confirmed its commit, and the cluster cannot be asked for "
+                    + "the outcome: {1}", xid, e.getMessage());
             return "";
         }
     }

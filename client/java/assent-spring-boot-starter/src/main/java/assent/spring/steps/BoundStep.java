@@ -1,5 +1,7 @@
 package assent.spring.steps;
 
+import assent.spring.DescribedDataSource;
+import io.agroal.api.AgroalDataSource;
 import java.util.List;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
@@ -20,6 +22,11 @@ final class BoundStep {
     BoundStep(StepMethod method, Object bean) {
         this.method = method;
         this.bean = bean;
+    }
+
+    /** Whether its data source is more than a pool, and so may choose a tenant's database or schema. */
+    boolean mayBeRouted() {
+        return !(dataSource instanceof DescribedDataSource || dataSource instanceof AgroalDataSource);
     }
 
     /**

@@ -136,6 +136,13 @@ final class Doubts {
                 + "committed, and that work stays. Check the result within the step"));
     }
 
+    void warnOfMissingConfirm(StepMethod step) {
+        if (!isReviewed(step)) {
+            jta.doubtPolicy().warn(DoubtfulWork.EMPTY_ACTIONS, DoubtPolicy.Refusal.NEVER, "the TCC step " + step.name + " runs "
+                    + "without a transaction, so nothing calls its confirm. Call it within @Transactional");
+        }
+    }
+
     void warnOfMark(StepMethod step) {
         jta.doubtPolicy().warn(DoubtfulWork.REFUSED_COMMITS, DoubtPolicy.Refusal.NEVER, "the step " + step.name + " is not "
                 + "@Transactional, so its setRollbackOnly() has marked a caller, and its own work commits. To fail, throw");

@@ -78,11 +78,16 @@ final class StepCallbacks {
         return runner.scope.runCallback(isolation, doubt, () -> {
             Guard.Verdict verdict = StepScope.enterGuard(step, call.xid(), call.branch(), call.op());
             boolean committed = verdict == Guard.Verdict.RUN;
-            if ((verdict == Guard.Verdict.EMPTY || verdict == Guard.Verdict.NO_TRY)
-                    && !(payload.path("catalog").asText(database.catalog()).equals(database.catalog())
-                            && payload.path("identity").asText(database.identity()).equals(database.identity()))) {
+            boolean lacksRow = verdict == Guard.Verdict.EMPTY || verdict == Guard.Verdict.NO_TRY;
+            if (lacksRow && !(payload.path("catalog").asText(database.catalog()).equals(database.catalog())
+                    && payload.path("identity").asText(database.identity()).equals(database.identity()))) {
                 throw new IllegalStateException("the step " + method.name + " ran in another database than that of the service "
                         + "which its callback has reached. Check assent.steps.url");
+            }
+            String schema = payload.path("guardSchema").asText(null);
+            if (lacksRow && schema != null && !schema.equals(StepScope.locateTable(step))) {
+                throw new IllegalStateException("the step " + method.name + " ran in the schema " + schema + ", but its callback "
+                        + "has got another. Declare the tenant as a StepContext bean");
             }
             if (!committed && !(verdict == Guard.Verdict.EMPTY && method.alwaysCompensates)) {
                 return verdict;

@@ -125,6 +125,9 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
         methods.forEach(method -> declared.put(method, register(new StepMethod(type, method), bean, name)));
         Object proxy = intercept(bean, type, declared);
         if (started) {
+            System.getLogger("assent.spring").log(Level.WARNING, "This may be a mistake: {0}", "the bean '" + name + "' has "
+                    + "steps, but is created after the start, so a new instance cannot run their callbacks. Let its FactoryBean "
+                    + "or @Lazy method declare the bean's class");
             verify(declared.values());
         }
         return proxy;

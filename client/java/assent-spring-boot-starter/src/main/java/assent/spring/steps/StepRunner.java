@@ -6,12 +6,10 @@ import assent.client.AssentException;
 import assent.client.Guard;
 import assent.jta.AssentJta;
 import assent.jta.StepTransactions;
-import assent.spring.DescribedDataSource;
 import assent.spring.web.ErrorResponses;
 import assent.spring.web.SentRequests;
 import assent.spring.web.SpringInternals;
 import com.fasterxml.jackson.databind.node.ObjectNode;
-import io.agroal.api.AgroalDataSource;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -87,11 +85,15 @@ final class StepRunner {
                     StepEntities.refuseManaged(method, argument);
                 }
             });
-            String owner = register(step, attempt, arguments);
+            ObjectNode payload = describeCall(step, attempt, arguments);
+            String registered = step.mayBeRouted() ? null : register(method, attempt, payload);
             Doubts.Call doubt = doubts.openStep(method, true);
             int isolation = method.isolation != ISOLATION_DEFAULT ? method.isolation : attempt.findIsolation(ISOLATION_DEFAULT);
             List<Object> owners = new ArrayList<>();
-            Object result = scope.runStep(attempt, isolation, doubt, () -> {
+            Object result = scope.runStep(step, attempt, isolation, doubt, () -> {
+                String owner = registered != null ? registered
+                        : register(method, attempt, payload.put("guardSchema", StepScope.locateTable(step)));
+                transactions.enter(attempt, doubt); // now with its owner
                 if (StepScope.enterGuard(step, owner, attempt.branch(), "try") != Guard.Verdict.RUN) {
                     throw new AssentException("TXN_DECIDED", "the step " + method.name + " does not run, because transaction "
                             + owner + " has been rolled back", null);
@@ -161,8 +163,11 @@ final class StepRunner {
                     + "thread has none, so nothing could compensate it. Call it within @Transactional, or from a request that "
                     + "has joined its caller's transaction; or declare requiresTransaction = false");
         }
-        return jta.isActive() ? call.proceed() : scope.runStep(null, step.method.isolation, doubts.openStep(step.method, false),
-                () -> runMethod(step.method, StepTransactions.makeBranch(), call));
+        if (step.method.confirm != null) {
+            doubts.warnOfMissingConfirm(step.method);
+        }
+        return jta.isActive() ? call.proceed() : scope.runStep(step, null, step.method.isolation,
+                doubts.openStep(step.method, false), () -> runMethod(step.method, StepTransactions.makeBranch(), call));
     }
 
     private Object runMethod(StepMethod method, String id, MethodInvocation call) throws Throwable {
@@ -191,21 +196,25 @@ final class StepRunner {
         return result;
     }
 
-    /** Returns the xid of the outermost transaction. */
-    private String register(BoundStep step, StepTransactions.Attempt attempt, ObjectNode arguments) {
+    private ObjectNode describeCall(BoundStep step, StepTransactions.Attempt attempt, ObjectNode arguments) {
         StepMethod method = step.method;
         ObjectNode payload = json.createObject();
         payload.put("confirms", method.confirm != null).set("arguments", arguments);
         settings.contexts().forEach((name, context) -> payload.withObject("/context").put(name, context.getter().get()));
         CallerLocale.store(payload);
         StepScope.Database database = scope.prepareDatabase(step);
-        if (!(step.dataSource instanceof DescribedDataSource || step.dataSource instanceof AgroalDataSource)) {
+        if (step.mayBeRouted()) {
             payload.put("database", database.resource()); // a router must choose it again for the callbacks
         }
         payload.put("catalog", database.catalog()).put("identity", database.identity());
         if (attempt.findIsolation(ISOLATION_DEFAULT) != ISOLATION_DEFAULT) {
             payload.put("isolation", attempt.findIsolation(ISOLATION_DEFAULT));
         }
+        return payload;
+    }
+
+    /** Returns the xid of the outermost transaction. */
+    private String register(StepMethod method, StepTransactions.Attempt attempt, ObjectNode payload) {
         String url = settings.url() + PATH + method.name;
         Map<String, Object> plan = new HashMap<>(
                 Map.of("cancelUrl", url, "payload", payload, "keepResult", method.keepsResult()));

@@ -15,6 +15,7 @@ import jakarta.transaction.SystemException;
 import jakarta.transaction.Transaction;
 import java.security.SecureRandom;
 import java.sql.Connection;
+import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
@@ -23,6 +24,7 @@ import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import javax.sql.DataSource;
+import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.CannotGetJdbcConnectionException;
 import org.springframework.jdbc.UncategorizedSQLException;
 import org.springframework.jdbc.datasource.DataSourceUtils;
@@ -50,6 +52,13 @@ final class StepScope {
     record Database(String resource, String catalog, String identity) {
     }
 
+    /** This is the first step in a tenant's schema. It has been neither registered nor run. */
+    private static final class MissingTable extends CannotGetJdbcConnectionException {
+        MissingTable(SQLException cause) {
+            super("the step's connection has no table assent_branch", cause);
+        }
+    }
+
     @FunctionalInterface
     interface Work<T> {
         T run() throws Throwable;
@@ -63,13 +72,19 @@ final class StepScope {
 
     /** Returns the database to which the step's data source now leads, and creates the guard's table there. */
     Database prepareDatabase(BoundStep step) {
+        return prepareDatabase(step, false);
+    }
+
+    private Database prepareDatabase(BoundStep step, boolean lacksTable) {
         try {
             String resource = transactions.findResource(step.dataSource);
             step.method.require(resource != null, "its data source does not lead to a pool of assent");
-            if (!ready.containsKey(resource)) {
-                ready.put(resource, OwnSql.OTHER.run(() -> createRows(resource, step.dataSource)));
+            Database database = ready.get(resource);
+            if (database == null || lacksTable) {
+                database = OwnSql.OTHER.run(() -> createRows(resource, step.dataSource));
+                ready.put(resource, database);
             }
-            return ready.get(resource);
+            return database;
         } catch (SQLException e) {
             throw new CannotGetJdbcConnectionException("the step " + step.method.name + " can neither find nor create the table "
                     + "assent_branch: " + e.getMessage(), e);
@@ -77,8 +92,14 @@ final class StepScope {
     }
 
     /** Runs the work in a new transaction, which commits unless the work throws. {@code attempt} is null without a caller. */
-    <T> T runStep(StepTransactions.Attempt attempt, int isolation, Doubts.Call doubt, Work<T> work) throws Throwable {
-        return run(attempt, isolation, doubt, false, work);
+    <T> T runStep(BoundStep step, StepTransactions.Attempt attempt, int isolation, Doubts.Call doubt, Work<T> work)
+            throws Throwable {
+        try {
+            return run(attempt, isolation, doubt, false, work);
+        } catch (MissingTable e) {
+            prepareDatabase(step, true);
+            return run(attempt, isolation, doubt, false, work);
+        }
     }
 
     <T> T runCallback(int isolation, Doubts.Call doubt, Work<T> work) throws Throwable {
@@ -141,11 +162,41 @@ final class StepScope {
         try {
             return Guard.enter(connection, call);
         } catch (SQLException e) {
-            throw Objects.requireNonNullElseGet(TRANSLATOR.translate("the guard", null, e),
-                    () -> new UncategorizedSQLException("the guard", null, e));
+            throw translate(e);
         } finally {
             DataSourceUtils.releaseConnection(connection, step.dataSource);
         }
+    }
+
+    /** Within {@link #run}: the schema of the table that its guard rows go to. */
+    static String locateTable(BoundStep step) {
+        Connection connection = DataSourceUtils.getConnection(step.dataSource);
+        try {
+            String sql = connection.getMetaData().getDatabaseProductName().equals("PostgreSQL")
+                    ? "select (pg_identify_object('pg_class'::regclass, cast(cast(? as text) as regclass), 0)).schema"
+                    : "select database(), ?, (select 1 from assent_branch where 1 = 0)";
+            return OwnSql.GUARD.run(() -> {
+                try (PreparedStatement statement = connection.prepareStatement(sql)) {
+                    statement.setString(1, "assent_branch");
+                    statement.execute();
+                    statement.getResultSet().next();
+                    return statement.getResultSet().getString(1);
+                }
+            });
+        } catch (SQLException e) {
+            throw isMissingTable(e) ? new MissingTable(e) : translate(e);
+        } finally {
+            DataSourceUtils.releaseConnection(connection, step.dataSource);
+        }
+    }
+
+    private static DataAccessException translate(SQLException e) {
+        return Objects.requireNonNullElseGet(TRANSLATOR.translate("the guard", null, e),
+                () -> new UncategorizedSQLException("the guard", null, e));
+    }
+
+    private static boolean isMissingTable(SQLException e) {
+        return String.valueOf(e.getSQLState()).matches("42P01|42S0.");
     }
 
     /** A rollback fails only if the application has ended the transaction by itself, and so may have committed work. */
@@ -219,7 +270,7 @@ final class StepScope {
         try (Connection connection = source.getConnection(); Statement statement = connection.createStatement()) {
             return statement.execute("select 1 from assent_branch where 1 = 0");
         } catch (SQLException e) {
-            if (!String.valueOf(e.getSQLState()).matches("42P01|42S0.")) {
+            if (!isMissingTable(e)) {
                 throw e;
             }
             return false;
