@@ -15,7 +15,7 @@ begin
     declare cells longtext charset utf8mb4;
     declare i int default 1;
     declare writes_before, writes_after, unused bigint;
-    declare exit handler for 1062, 1451, 1452, 1586, 1644, 3819, 4025 begin
+    declare exit handler for 1048, 1062, 1264, 1365, 1451, 1452, 1586, 1644, 1690, 3819, 4025 begin
         get diagnostics condition 1 failure = message_text;
         set @assent_at_pinned = null;
     end;

@@ -99,11 +99,11 @@ begin
                         and u.seq between run.low and run.high order by u.seq desc loop
                 begin
                     execute run.command using xid, step, step;
-                exception when integrity_constraint_violation or raise_exception then
+                exception when integrity_constraint_violation or plpgsql_error or data_exception or undefined_object then
                     null;
                 end;
             end loop;
-        when integrity_constraint_violation or raise_exception then
+        when integrity_constraint_violation or plpgsql_error or data_exception or undefined_object then
             null;
         end;
     end loop;
@@ -182,8 +182,11 @@ begin
             end if;
             begin
                 perform assent_at.write_image(s, c.image, c.surplus < 0);
-            exception when integrity_constraint_violation or raise_exception or insufficient_privilege then
+            exception when integrity_constraint_violation or plpgsql_error or data_exception or insufficient_privilege then
                 failure := format('row %s of %s cannot be restored: %s', c.key, rel, sqlerrm);
+            when undefined_object then -- as a setting of the application
+                failure := format('row %s of %s cannot be restored: %s; skip the trigger that needs it while assent_at.restoring '
+                                  'is set', c.key, rel, sqlerrm);
             end;
         end loop;
         exit when remaining = 0;
@@ -304,6 +307,33 @@ exception when integrity_constraint_violation then
     raise exception 'the rows of % cannot be taken back: %', xid, sqlerrm using errcode = 'ZA003';
 end $$
 --//
+-- The user's triggers may rely on the search path of a tenant, which the rollback lacks.  If they miss a name, try again with
+-- the schema of the changed tables.  False: they have found a table that is exempt, and that hides one of such a schema.
+create or replace function assent_at.restore_in_schema(xid text) returns boolean language plpgsql as $$
+declare
+    path text := pg_catalog.current_setting('search_path');
+    schemas oid[] := array(
+        select distinct c.relnamespace
+        from (select u.rel from assent_at.undo u where u.xid = $1 union select l.rel from assent_at.lock l where l.xid = $1) t
+        join pg_catalog.pg_class c on c.oid = coalesce(pg_catalog.pg_partition_root(t.rel), t.rel)
+        where not pg_catalog.pg_table_is_visible(c.oid));
+begin
+    begin
+        perform assent_at.restore_rows(xid);
+    exception when undefined_table or undefined_function then
+        if cardinality(schemas) <> 1 then
+            raise;
+        end if;
+        perform set_config('search_path', path || ', ' || schemas[1]::regnamespace, true);
+        perform assent_at.restore_rows(xid);
+        perform set_config('search_path', path, true);
+    end;
+    return cardinality(schemas) = 0 or not exists (
+        select from unnest((assent_at.read_locks()).for_rows) l join pg_catalog.pg_class c on c.oid = l
+        join pg_catalog.pg_class twin on twin.relname = c.relname and twin.relnamespace = any (schemas) and twin.oid <> c.oid
+        where c.relnamespace <> 'assent_at'::regnamespace and assent_at.is_exempt(c.oid));
+end $$
+--//
 -- Has a column been altered since the branch whose row has this xmin, although the table has kept its shape?  ALTER TYPE with
 -- USING or the renamed values of an enum may have given the images another meaning.  One new value of an enum does not.
 create or replace function assent_at.has_altered_column(xid text, written xid) returns boolean language plpgsql
@@ -334,6 +364,7 @@ language plpgsql set lock_timeout = '2s' set enable_seqscan = off set jit = off 
 declare
     s smallint;
     is_altered boolean;
+    is_exact boolean;
     locks record;
 begin
     insert into assent_at.branch (xid, branch, state, token) values (x, b, 4, 0) on conflict do nothing;
@@ -344,9 +375,9 @@ begin
                                                        order by pg_catalog.age(g.xmin) desc limit 1));
         update assent_at.branch g set state = case when g.calls < 0 or is_altered then 8 else 3 end, update_time = now()
             where g.xid = x and g.state = 1;
-        perform assent_at.restore_rows(x);
+        is_exact := assent_at.restore_in_schema(x);
         locks := assent_at.read_locks();
-        if cardinality(assent_at.find_unrecorded(locks.for_rows)) > 0
+        if not is_exact or cardinality(assent_at.find_unrecorded(locks.for_rows)) > 0
            or 'pg_catalog.pg_largeobject'::regclass = any (locks.exclusive) then
             update assent_at.branch g set state = 8 where g.xid = x and g.branch = b;
         end if;

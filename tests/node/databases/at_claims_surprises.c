@@ -80,6 +80,47 @@ static void a_large_object_that_the_rollback_removes_is_flagged(void **state)
     remove_table(conn);
 }
 
+static void a_trigger_does_not_write_the_journal_of_another_tenant_unnoticed(void **state)
+{
+    static const char *const setup[] = {
+        "create schema tenant", "create table tenant.odd (id int primary key, v int)",
+        "insert into tenant.odd values (1, 100)", "create table tenant.journal (v int)",
+        "comment on table tenant.journal is 'assent:no-rollback'"};
+    void *conn = *state;
+    for (size_t i = 0; i < sizeof setup / sizeof setup[0]; i++)
+        at_do(conn, setup[i]);
+    at_trigger(conn, "book", "after update on tenant.odd", "insert into journal values (new.v - old.v)");
+    at_enrol(conn, "tenant.odd");
+    AT_BRANCH(conn, "x:tenant", "b", "set local search_path = tenant, public", "update odd set v = 70");
+    assert_string_equal(roll_back(conn, "x:tenant"), DONE);
+    assert_string_equal(at_table(conn, "tenant.journal"), "-30\n30\n");
+    at_do(conn, "create table journal (v int)");
+    at_do(conn, "comment on table journal is 'assent:no-rollback'");
+    AT_BRANCH(conn, "x:hidden", "b", "set local search_path = tenant, public", "update odd set v = 70");
+    assert_string_equal(roll_back(conn, "x:hidden"), FLAGGED);
+    at_drop(conn, "tenant.odd");
+    at_do(conn, "drop schema tenant cascade");
+    at_do(conn, "drop table journal");
+}
+
+/* The total is restored first, and the trigger then subtracts from zero. */
+static void a_trigger_that_fails_on_a_restored_total_gets_a_second_attempt(void **state)
+{
+    void *conn = *state;
+    create_table(conn, AT_PG("id int primary key, n int", "id int primary key, n int unsigned"), "(1, 0)");
+    at_do(conn, "create table review (id int primary key)");
+    at_enrol(conn, "review");
+    at_trigger(conn, "count_up", "after insert on review", "update odd set n = n + 1");
+    at_trigger(conn, "count_down", "after delete on review",
+               AT_PG("update odd set n = n - n / n", "update odd set n = n - 1"));
+    AT_BRANCH(conn, "x:total", "b", "insert into review values (1)");
+    assert_string_equal(roll_back(conn, "x:total"), DONE);
+    assert_string_equal(at_do(conn, "select n, (select count(*) from review) from odd"), "0|0\n");
+    at_drop(conn, "review");
+    at_do(conn, "drop table review");
+    remove_table(conn);
+}
+
 static void the_rows_that_an_update_has_skipped_stay(void **state)
 {
     static const char *const branches[][3] = {
@@ -140,11 +181,14 @@ int at_claims_surprises_run(void)
 {
     const struct CMUnitTest postgresql[] = {
         cmocka_unit_test(a_deleted_row_does_not_get_the_computed_value_of_the_last_one),
+        cmocka_unit_test(a_trigger_that_fails_on_a_restored_total_gets_a_second_attempt),
+        cmocka_unit_test(a_trigger_does_not_write_the_journal_of_another_tenant_unnoticed),
         cmocka_unit_test(a_migration_that_keeps_the_shape_is_flagged),
         cmocka_unit_test(a_large_object_that_the_rollback_removes_is_flagged),
     };
     const struct CMUnitTest mariadb[] = {
         cmocka_unit_test(a_deleted_row_does_not_get_the_computed_value_of_the_last_one),
+        cmocka_unit_test(a_trigger_that_fails_on_a_restored_total_gets_a_second_attempt),
         cmocka_unit_test(the_rows_that_an_update_has_skipped_stay),
         cmocka_unit_test(a_row_whose_failed_trigger_is_handled_is_flagged),
         cmocka_unit_test(a_cascade_through_exempt_tables_is_flagged),
