@@ -82,7 +82,7 @@ engine=InnoDB default charset=utf8mb4 collate=utf8mb4_nopad_bin
 begin not atomic
     if not exists (select 1 from information_schema.columns where table_schema = database() and table_name = 'assent_at_lock'
                    and column_name = 'seq') then
-        alter table assent_at_lock add column (seq bigint, branch varchar(128), shape bigint unsigned, held_key text,
+        alter table assent_at_lock add column if not exists (seq bigint, branch varchar(128), shape bigint unsigned, held_key text,
             old longtext, new longtext);
     end if;
 end

@@ -133,9 +133,10 @@ begin
     declare t varchar(64) charset utf8mb4;
     declare row_key text charset utf8mb4;
     declare image, query longtext charset utf8mb4;
-    declare done bool;
+    declare passes int default 0;
+    declare done, is_last, has_removed bool default true;
     declare candidates cursor for
-        select u.seq, if(u.op = 'd', u.next_seq, null), e.tbl, u.old_key, u.old
+        select u.seq, if(u.op = 'd', u.next_seq, null), e.tbl, u.old_key, u.old, u.later_seq is null
         from (select b.*, lead(op) over of_table next_op, lead(seq) over of_table next_seq,
                      lead(seq) over of_key later_seq, lead(md5(old)) over of_key later_old
               from assent_at_undo b where xid = x
@@ -143,26 +144,34 @@ begin
                      of_key as (partition by tbl, md5(ifnull(old_key, new_key)) order by seq)) u
         join assent_at_enrolled e on e.id = u.tbl
         where if(u.op = 'd', u.next_op = 'i', u.old_key = u.new_key and u.old <> u.new)
-        and if(reads_table, u.later_seq is null, u.later_old = md5(u.old));
+        and if(u.later_seq is null, reads_table, u.later_old = md5(u.old));
     declare continue handler for not found set done = true;
-    open candidates;
-    each_record: loop
-        set done = false;
-        fetch candidates into record, partner, t, row_key, image;
-        if done then
-            leave each_record;
+    while has_removed do -- the insert of one skipped pair hides the delete of another
+        if passes = 20 then
+            signal sqlstate 'ZA003' set message_text = 'too many skipped changes of keys depend on each other: take the rows back by hand';
         end if;
-        if reads_table then
-            set query = concat('select ', assent_at_image(t, '', false), ' into @assent_at_found from ', assent_at_quote(t),
-                               ' where ', row_key, ' for update'), @assent_at_found = null;
-            execute immediate query;
-            if not binary @assent_at_found <=> image then
-                iterate each_record;
+        set passes = passes + 1, has_removed = false;
+        open candidates;
+        each_record: loop
+            set done = false;
+            fetch candidates into record, partner, t, row_key, image, is_last;
+            if done then
+                leave each_record;
             end if;
-            update assent_at_branch set state = 8 where xid = x and state = 3 and partner is not null;
-        end if;
-        delete from assent_at_undo where xid = x and seq in (record, partner);
-    end loop;
+            if is_last then
+                set query = concat('select ', assent_at_image(t, '', false), ' into @assent_at_found from ', assent_at_quote(t),
+                                   ' where ', row_key, ' for update'), @assent_at_found = null;
+                execute immediate query;
+                if not binary @assent_at_found <=> image then
+                    iterate each_record;
+                end if;
+                update assent_at_branch set state = 8 where xid = x and state = 3 and partner is not null;
+            end if;
+            delete from assent_at_undo where xid = x and seq in (record, partner);
+            set has_removed = has_removed or partner is not null;
+        end loop;
+        close candidates;
+    end while;
     -- Or assent_at_collect_changes() would copy them again.
     update assent_at_lock l force index (xid) set seq = null
         where xid = x and seq is not null and not exists (select 1 from assent_at_undo u where u.xid = x and u.seq = l.seq);

@@ -140,7 +140,7 @@ search: begin
     declare depth, place, found int default 0;
     declare x varchar(128) charset utf8mb4 collate utf8mb4_nopad_bin default @assent_at_xid;
     declare named bool default true;
-    declare recorded, is_table, exempt, plain_inserts, has_handler, has_after bool default false;
+    declare recorded, is_table, exempt, plain_inserts, has_handler bool default false;
     set group_concat_max_len = 16777216, direct = false, allowed = false, seen = '';
     select group_concat(convert(routine_name using utf8mb4) separator ' ') into functions from information_schema.routines
         where routine_schema = database() and routine_type = 'FUNCTION' and routine_name not like 'assent\_at\_%';
@@ -153,7 +153,7 @@ search: begin
         -- Where a string ends can depend on the SQL mode, and the catalog shows routines without their escapes.
         set statements = concat(body, ';', if(locate('''', body) or locate('\\''', statements), concat(statements, ';'), '')), more = null;
         set plain_inserts = statements regexp '(?i)\\b(values?|select)\\b' and not statements regexp '(?i)\\bduplicate\\b';
-        set has_handler = has_handler or named and statements regexp '(?i)\\bhandler\\s+for\\s+(?!not\\s+found\\s+\\w)';
+        set has_handler = has_handler or named and statements regexp '(?i)\\bhandler\\s+for\\s++(?!not\\s+found\\s+\\w)';
         if named and statements regexp '(?i)(?<![.`])\\bexecute\\s|(^|;)\\s*use\\b' then
             set target = '';
         end if;
@@ -192,6 +192,8 @@ search: begin
                 set word = regexp_replace(replace(word, '`', ''), '\\s*[.]\\s*', '.'), place = place + 1;
                 set t = substring_index(word, '.', -1), s = if(locate('.', word), substring_index(word, '.', 1), database());
                 set word = concat('<', verb, ' ', word, '>'), body = null;
+                -- If the user's AFTER trigger fails, ours does not fire, and a handler around the statement keeps the row.
+                set target = if(has_handler and place = 1 and locate(concat('<after ', t, '>'), seen), '', target);
                 if locate(word, seen) or left(t, 10) = 'assent_at_' then
                     iterate each_name;
                 end if;
@@ -257,10 +259,10 @@ search: begin
                     call assent_at_read_triggers(s, t, case verb when 'update' then 'u' when 'delete' then 'd' when 'insert' then 'iu'
                                                        else 'iud' end, body);
                     set target = if(body is not null and s <> database(), '', target), more = concat_ws('\n;', more, body);
-                    if found and body is not null and not has_after then
-                        select count(*) > 0 into has_after from information_schema.triggers
-                            where event_object_schema = s and event_object_table = t and action_timing = 'AFTER'
-                            and trigger_name not like 'assent\_at\_%';
+                    if found and body is not null then
+                        select concat(seen, if(count(*) > 0, concat('<after ', t, '>'), '')), if(count(*) > 0 and has_handler, '', target)
+                            into seen, target from information_schema.triggers where event_object_schema = s
+                            and event_object_table = t and action_timing = 'AFTER' and trigger_name not like 'assent\_at\_%';
                     end if;
                 end if;
             end loop;
@@ -270,8 +272,6 @@ search: begin
             set statements = functions, named = false;
         end if;
     end while;
-    -- If the user's AFTER trigger fails, ours does not fire, and the handler of a function or trigger keeps the row.
-    set target = if(has_handler and has_after, '', target);
 end
 --//
 -- The bodies of the user's triggers that the recorded changes of `x` have fired; NULL: there are none.  `whose`:

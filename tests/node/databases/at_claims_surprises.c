@@ -127,7 +127,9 @@ static void the_rows_that_an_update_has_skipped_stay(void **state)
         {"update ignore odd set tag = 2 where tag = 1", "delete from odd where tag = 1", DONE},
         {"update ignore odd set tag = 2 where tag = 1", "do 0", FLAGGED},
         {"update ignore odd set code = 9 where tag = 1", "update odd set code = 8 where post = 2", DONE},
-        {"update ignore odd set code = 9 where tag = 1", "do 0", DONE}};
+        {"update ignore odd set code = 9 where tag = 1", "do 0", DONE},
+        {"update ignore odd set post = 1, tag = if(tag = 2, 1, 2) where post + tag = 3",
+         "delete from odd where post + tag = 3", DONE}};
     void *conn = *state;
     create_table(conn, "post int, tag int, code int unique, primary key (post, tag)",
                  "(1, 1, null), (1, 2, null), (2, 1, null)");
@@ -155,7 +157,13 @@ static void a_row_whose_failed_trigger_is_handled_is_flagged(void **state)
     assert_string_equal(roll_back(conn, "x:handled"), DONE);
     AT_BRANCH(conn, "x:kept", "b", "insert into odd values (5)", "select try_add(-1)");
     assert_string_equal(roll_back(conn, "x:kept"), FLAGGED);
-    at_do(conn, "drop function try_add");
+    at_do(conn, "drop function try_add; drop trigger refuse");
+    at_do(conn, "create table seen (id int) comment 'assent:no-rollback'");
+    at_trigger(conn, "note", "after insert on odd",
+               "declare continue handler for sqlexception do 0; insert into seen values (new.id)");
+    AT_BRANCH(conn, "x:inner", "b", "insert into odd values (6)");
+    assert_string_equal(roll_back(conn, "x:inner"), DONE);
+    at_do(conn, "drop table seen");
     remove_table(conn);
 }
 
