@@ -19,7 +19,7 @@ enum state { CLOSED = 1, OPEN = 2, ACTIVE = 4 }; /* bits, for sets of them */
 
 static _Thread_local struct {
     enum state state;
-    pid_t pid; /* of the process that has opened the resource managers */
+    pid_t pid; /* of the process that uses the connections */
     COMMIT_RETURN when_return;
     TRANSACTION_CONTROL control;
     TRANSACTION_TIMEOUT timeout; /* of the next transaction */
@@ -102,8 +102,10 @@ int tx_close(void)
 static int begin(void)
 {
     /* A daemon keeps the connections of its parent, but not the client's thread. */
-    if (tx.pid != getpid() && !assent_tx_replace_client(tx.branches.manager, tx.branches.detail))
+    const pid_t pid = getpid();
+    if (tx.pid != pid && !assent_tx_replace_client(tx.branches.manager, tx.branches.detail))
         return TX_ERROR;
+    tx.pid = pid;
     if (tx.branches.left && (tx.recovered_ms == 0 || now_ms() >= tx.recovered_ms + RECOVER_MS)) {
         assent_tx_recover(&tx.branches);
         tx.recovered_ms = now_ms();

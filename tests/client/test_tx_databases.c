@@ -104,6 +104,23 @@ static void a_child_process_leaves_the_transaction_of_its_parent_alone(void **st
     assert_balances(1, 2);
 }
 
+static void a_daemon_keeps_its_transaction_when_it_opens_again(void **state)
+{
+    int status;
+    (void)state;
+    const pid_t parent = fork();
+    if (parent == 0) {
+        if (tx_open() != TX_OK)
+            _exit(1);
+        const pid_t child = fork();
+        if (child != 0)
+            _exit(waitpid(child, &status, 0) == child && status == 0 ? 0 : 1);
+        _exit(tx_begin() == TX_OK && tx_open() == TX_OK && tx_rollback() == TX_OK ? 0 : 1);
+    }
+    assert_int_equal(waitpid(parent, &status, 0), parent);
+    assert_int_equal(status, 0);
+}
+
 /* As the switch of a vendor is named. */
 static void a_switch_is_found_by_library_and_symbol(void **state)
 {
@@ -335,6 +352,7 @@ int main(int argc, char **argv)
         CLAIM(a_switch_is_found_by_library_and_symbol),
         CLAIM(two_databases_commit_together),
         CLAIM(a_child_process_leaves_the_transaction_of_its_parent_alone),
+        CLAIM(a_daemon_keeps_its_transaction_when_it_opens_again),
         CLAIM(one_writer_needs_no_decision),
         CLAIM(a_failed_statement_turns_all_back),
         CLAIM(a_commit_by_the_program_is_a_hazard),
