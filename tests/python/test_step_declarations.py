@@ -37,7 +37,7 @@ import assent
 import assent.django
 import assent.fastapi
 import assent.testing
-from assent import _values
+from assent import _sqlalchemy, _values
 from assent._blocking import run
 from assent._step_checks import Trial
 
@@ -747,3 +747,20 @@ def test_a_confirm_without_a_transaction_sees_the_work_of_its_step(sqlite):
     sessions = orm.sessionmaker(sqlalchemy.create_engine(sqlite.url, poolclass=sqlalchemy.NullPool), autoflush=False)
     assent.Steps(sessions).tcc_step(confirm=confirm, cancel=lambda _: None, require_transaction=False)(hold)()
     assert sqlite.run("select balance from account") == [(2,)]
+
+
+def test_a_commit_without_a_response_is_named(postgresql, caplog, monkeypatch):
+    def work(session):
+        sqlalchemy.event.listen(session, "after_commit", lambda _: None)
+        session.execute(sqlalchemy.text("select 1"))
+
+    async def lose_connection(local):
+        postgresql.kill_session(local.database.connection)
+        await commit(local)
+
+    commit = _sqlalchemy.SessionLocal.commit
+    monkeypatch.setattr(_sqlalchemy.SessionLocal, "commit", lose_connection)
+    sessions = orm.sessionmaker(sqlalchemy.create_engine(postgresql.url, poolclass=sqlalchemy.NullPool))
+    with pytest.raises(Exception, match="the work may have committed"):
+        assent.Steps(sessions).saga_step(compensate=lambda _: None, require_transaction=False)(work)()
+    assert "its hooks do not run" in caplog.text

@@ -211,9 +211,11 @@ class DjangoLocal(Local):
             with contextlib.suppress(Exception):
                 self.handle.close()
         if self._atomic is not None:
-            with contextlib.suppress(Exception):  # Django has then closed the connection, and failed to open another
+            try:
                 async with DiscardOnInterruption(self.database):
                     self._exit_atomic(commits=self._has_committed_branch)  # a cache of queries may be listening
+            except Exception:  # the connection is lost, and only a new one has autocommit, which the hooks need
+                self._usage.is_closing = True
         if self._usage.is_closing:
             with contextlib.suppress(Exception):
                 self.handle.close()

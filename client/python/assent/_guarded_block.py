@@ -107,14 +107,19 @@ async def run_transaction(
     watch_hooks: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext,
 ) -> AsyncIterator[None]:
     """`on_commit` precedes the framework's hooks, which may fail."""
-    is_committed = False
+    is_committing = is_committed = has_hooks = False
     try:
         try:
             await local.begin()
             yield
+            is_committing, has_hooks = True, local.runs_hooks and local.has_hooks()
             await local.commit()
             is_committed = True
-        except BaseException:
+        except BaseException as error:
+            if is_committing and local.database.is_closed():
+                error.add_note("the connection was lost during the commit, so the work may have committed")
+                if has_hooks:
+                    log.error("the commit of a block may have succeeded despite an error, and its hooks do not run")
             await local.rollback()
             raise
         finally:

@@ -162,7 +162,7 @@ class Local:
         self.writing_transactions = 0  # the same up to its last write
         self.is_autocommit = False  # the sessions of such a handler need no commit(), so they get no savepoint
         self.written_tables: dict[str, bool] | None = None  # of a step or callback, with whether it changed old rows
-        self.inner_tables: set[str] = set()  # written by the steps that its step has called
+        self.inner_tables: dict[str, bool] = {}  # the same of the steps that its step has called
         self.missed = MissedRows()
         self.overwrites: Overwrites | None = None  # of a step or callback
         self._earlier_changes: int | None = None
@@ -176,13 +176,13 @@ class Local:
         written = self.written_tables
         if written is not None and has_written is not None and (found := WRITE.match(read_start(sql))):
             is_update = found[0].startswith("update")
-            if has_written and found[1] in self.inner_tables:
+            is_change = has_written and found[0].startswith(("update", "delete"))
+            if has_written and found[1] in self.inner_tables and (is_change or self.inner_tables[found[1]]):
                 warn_once(
                     f"a step writes to {found[1]} after a step that it has called, which is nevertheless compensated "
                     "first: call both steps from their caller"
                 )
             if has_written or not is_update:
-                is_change = has_written and found[0].startswith(("update", "delete"))
                 written[found[1]] = written.get(found[1]) or is_change
 
     def report_missed_rows(self) -> None:

@@ -469,7 +469,8 @@ class Steps:
                 check_missed_rows(declaration, "function", work.local)
             for database in scope.step_databases:
                 if (enclosing := enlisted.get(id(database.connection))) is not None:
-                    enclosing.inner_tables.update(work.local.written_tables or ())
+                    for table, is_changed in (work.local.written_tables or {}).items():
+                        enclosing.inner_tables[table] = is_changed or enclosing.inner_tables.get(table, False)
         except BaseException as error:
             failure = f"the step {declaration.name} has failed with {describe_failure(error)}"
             if tx._scope.failure == HELD_FOR_STEP and not isinstance(error, Error):
