@@ -561,6 +561,15 @@ class EscapeTest {
     }
 
     @Test
+    void aDriverThatReplaysTransactionsCausesAWarning(CapturedOutput output) {
+        try (ConfigurableApplicationContext context = start(beans -> { }, "assent.datasources.bank-b.url=" + MARIADB
+                + "?user=assent&transactionReplay=true&password=" + World.PASSWORD)) {
+            run(context, () -> World.add(context.getBean("bank-b", DataSource.class), account, 1));
+        }
+        assertTrue(output.getAll().contains("has the option transactionReplay"));
+    }
+
+    @Test
     void aUnitOnARouterOfAnotherKindCausesAWarning(CapturedOutput output) {
         start(context -> context.registerBean(EntityManagerFactory.class, () -> Transfers.createUnit(
                 factory -> factory.setJtaDataSource(new AbstractDriverBasedDataSource() {

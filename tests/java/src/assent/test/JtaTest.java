@@ -323,8 +323,10 @@ class JtaTest {
 
     @Test
     void aLostConnectionInOnePhaseIsAnUnknownOutcome() throws Exception {
-        open(CLIENT);
+        AssentClient client = World.client("payments-production"); // whose transactions all begin at the cluster
+        open(client);
         begin();
+        String xid = jta.getTransactionKey();
         add(a, account, 1);
         onCall = call -> {
             if (call.equals("before a commit1")) {
@@ -333,6 +335,8 @@ class JtaTest {
         };
         assertInstanceOf(OutcomeUnknownException.class, assertThrows(SystemException.class, jta::commit).getCause().getCause());
         assertEquals(List.of(Status.STATUS_UNKNOWN), completions);
+        World.awaitEnd(client, xid);
+        assertEquals("HEURISTIC", client.status(xid).outcome());
     }
 
     @Test

@@ -19,6 +19,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
+import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 
 /** Steps behind a data source that chooses a tenant's schema. */
 class TenantSchemasTest {
@@ -39,7 +40,7 @@ class TenantSchemasTest {
     }
 
     private static DataSource route(DataSource pool, boolean isPostgresql, String home) {
-        return new DelegatingDataSource(pool) {
+        return new LazyConnectionDataSourceProxy(new DelegatingDataSource(pool) {
             @Override
             public Connection getConnection() throws SQLException {
                 Connection connection = super.getConnection();
@@ -51,7 +52,7 @@ class TenantSchemasTest {
                 }
                 return connection;
             }
-        };
+        });
     }
 
     private static String createSchema(String url) {

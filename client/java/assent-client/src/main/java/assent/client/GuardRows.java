@@ -2,6 +2,7 @@ package assent.client;
 
 import assent.client.Guard.Verdict;
 import assent.client.internal.OwnSql;
+import assent.client.internal.Replays;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
@@ -345,6 +346,7 @@ final class GuardRows {
                         + "Make it logged");
             }
         } else {
+            Replays.check(connection.getMetaData().getURL());
             checkDefinition(readDefinition());
         }
         CHECKED_DATABASES.add(database);

@@ -570,8 +570,10 @@ final class Completion {
     private void commitAlone(List<Branch> writers) throws XAException {
         XAException failure = writers.isEmpty() ? null : commitOnePhase(writers.get(0));
         if (begun) { // only for its incarnation
-            String path = failure == null ? "/transaction/commit" : "/transaction/rollback";
-            jta.sendLater(() -> client.post(path, Map.of("xid", xid), null));
+            String doubt = failure == null || failure.errorCode == XAException.XA_RBROLLBACK ? null
+                    : "its only writing resource may have committed in one phase";
+            jta.sendLater(failure == null ? () -> client.post("/transaction/commit", Map.of("xid", xid), null)
+                    : () -> postRollback(doubt));
         }
         if (failure != null && failure.errorCode == XAException.XA_RBROLLBACK && children.outsideWrite() != null) {
             jta.escapeLog().report(begun ? null : xid, children.outsideWrite());

@@ -5,6 +5,7 @@ import static assent.jta.internal.Jdbc.createProxy;
 import static assent.jta.internal.Jdbc.forward;
 
 import assent.client.internal.OwnSql;
+import assent.client.internal.Replays;
 import assent.client.internal.RollbackWarnings;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.LatestReads;
@@ -137,6 +138,7 @@ final class Session implements InvocationHandler {
                 role = row.getString(3);
             }
         } else if (isMysql()) {
+            Replays.check(driver.getMetaData().getURL());
             try (Statement statement = driver.createStatement();
                     ResultSet row = statement.executeQuery("select database(), connection_id()")) {
                 row.next();

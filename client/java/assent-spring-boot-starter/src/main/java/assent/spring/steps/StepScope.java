@@ -160,6 +160,7 @@ final class StepScope {
         Call call = Call.of(Map.of("Assent-Xid", xid, "Assent-Branch", branch, "Assent-Op", op)::get);
         Connection connection = DataSourceUtils.getConnection(step.dataSource);
         try {
+            connection.getMetaData(); // a lazy proxy reports auto-commit until it has its connection
             return Guard.enter(connection, call);
         } catch (SQLException e) {
             throw translate(e);
