@@ -2,24 +2,32 @@ package assent.steps;
 
 import static assent.steps.Service.MARIADB;
 import static assent.steps.Service.POSTGRESQL;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import assent.spring.steps.SagaStep;
 import assent.spring.steps.StepContext;
 import assent.spring.steps.StepTester;
 import assent.spring.steps.TccStep;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.UUID;
 import javax.sql.DataSource;
+import org.hibernate.Session;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
 
 /** Steps behind a data source that chooses a tenant's schema. */
 class TenantSchemasTest {
@@ -36,6 +44,24 @@ class TenantSchemasTest {
 
         void cancel(String tenant) {
             UNDONE.add(tenant);
+        }
+    }
+
+    /** Its guard row is in the login's schema. */
+    static class Gear {
+        private final DataSource pool;
+
+        Gear(DataSource pool) {
+            this.pool = pool;
+        }
+
+        @SagaStep(compensate = "takeBack")
+        public void lend(String tenant, boolean isPostgresql) {
+            new JdbcTemplate(route(pool, isPostgresql, tenant)).update("update gear set n = n - 1");
+        }
+
+        void takeBack(String tenant, boolean isPostgresql) {
+            new JdbcTemplate(route(pool, isPostgresql, tenant)).update("update gear set n = n + 1");
         }
     }
 
@@ -59,6 +85,40 @@ class TenantSchemasTest {
         String name = "tenant_" + UUID.randomUUID().toString().substring(0, 8);
         Service.connect(url).execute("create schema " + name);
         return name;
+    }
+
+    /** As with a provider for tenants, whose type differs between the versions, Hibernate calls the code that chooses it. */
+    @Test
+    void aStatementBeforeHibernatesChoiceOfASchemaIsReported() throws Exception {
+        try (Service s = new Service(POSTGRESQL, new int[] {Service.findFreePort()})) {
+            EntityManager entities =
+                    SharedEntityManagerCreator.createSharedEntityManager(s.context.getBean(EntityManagerFactory.class));
+            Shop.Code choose = () -> entities.unwrap(Session.class).doWork(connection -> connection.setSchema("tenant"));
+            Shop.Code query = () -> s.jdbc().execute("select 1");
+            LateCommitChecks.assertWarns(s, null, () -> s.run(true, choose));
+            LateCommitChecks.assertWarns(s, "before Hibernate",
+                    () -> s.run(true, () -> List.of(query, choose).forEach(Shop::run)));
+            List<Connection> kept = new ArrayList<>();
+            s.run(true, () -> kept.add(s.jdbc().getDataSource().getConnection()));
+            assertDoesNotThrow(() -> kept.get(0).setSchema("public"));
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void aStepMayWorkInASchemaWithoutAGuardTable(boolean isPostgresql) {
+        String url = isPostgresql ? POSTGRESQL : MARIADB;
+        String tenant = createSchema(url);
+        Service.connect(url).execute("create table " + tenant + ".gear as select 10 as n");
+        try (ConfigurableApplicationContext context = DeclarationTest.start(c -> {
+            c.registerBean(Gear.class, () -> new Gear(c.getBean(DataSource.class)));
+            c.registerBean(StepTester.class);
+        }, "spring.datasource.url=" + url, "assent.refused=schemas")) {
+            context.getBean(StepTester.class).commit(() -> context.getBean(Gear.class).lend(tenant, isPostgresql));
+            assertEquals(9, Service.connect(url).queryForObject("select n from " + tenant + ".gear", Integer.class));
+        } finally {
+            Service.connect(url).execute("drop schema " + tenant + (isPostgresql ? " cascade" : ""));
+        }
     }
 
     @ParameterizedTest

@@ -57,6 +57,8 @@ final class Handle implements InvocationHandler {
             throw lease.refuseRollback();
         } else if (HAS_JDBI && name.equals("getAutoCommit") && Jdbc.isCalledBy(JDBI_FRAMES, Handle::beginsJdbiTransaction)) {
             lease.reportJdbiTransaction();
+        } else if (lease.isReleased() && (name.equals("setSchema") || name.equals("setCatalog"))) {
+            return null; // Hibernate's provider for tenants restores it after the commit, when the pool has done so
         } else if (name.equals("abort")) { // Agroal would keep the branch, and its work would commit
             lease.fail(new SQLException("the application has aborted a connection of the transaction", "08003"));
         }

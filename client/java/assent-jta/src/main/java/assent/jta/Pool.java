@@ -57,6 +57,8 @@ final class Pool {
     private static final long GUARD_CHECK_NS = TimeUnit.MINUTES.toNanos(1);
     /** MariaDB and MySQL: no such table, no privilege on it. */
     private static final Set<Integer> NO_GUARD_TABLE = Set.of(1146, 1142);
+    /** From here to Hibernate, through its provider for tenants. */
+    private static final int PROVIDER_FRAMES = 20;
 
     private final AssentJta jta;
     private final Resource resource;
@@ -135,6 +137,7 @@ final class Pool {
         private Savepoints savepoints;
         /** The application's connection that has chosen the current schema or catalog, or null. */
         private Connection schemaHandle;
+        private boolean hadSchema;
         private String role;
         private boolean votedAsAt;
         private String database;
@@ -280,11 +283,18 @@ final class Pool {
 
         void noteSchema(Connection handle, Object name) throws SQLException {
             schemaHandle = session.isInitialSchema(name) ? null : handle;
+            if (schemaHandle != null && !hadSchema && tables.countStatements() > 0
+                    && Jdbc.isCalledBy(PROVIDER_FRAMES, frame -> frame.getClassName().startsWith("org.hibernate."))) {
+                jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, DoubtPolicy.Refusal.NEVER, "a statement at " + resource.name()
+                        + " has run before Hibernate chose its tenant's schema, which under JTA happens only at Hibernate's "
+                        + "first use. If it is meant for the tenant, give it a data source that chooses the schema");
+            }
+            hadSchema |= schemaHandle != null;
         }
 
         /** Another pool would have reset the connection when it was closed. */
         void checkSchema() throws SQLException {
-            if (schemaHandle != null && schemaHandle.isClosed()) {
+            if (schemaHandle != null && schemaHandle.isClosed() && OwnSql.find() != OwnSql.GUARD) {
                 jta.reportListedDoubt(DoubtfulWork.SCHEMAS, "a statement at " + resource.name() + " uses the schema or catalog "
                         + "of a closed connection, because a transaction has only one. Restore it before close()");
             }

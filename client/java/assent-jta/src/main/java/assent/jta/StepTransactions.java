@@ -108,6 +108,11 @@ public final class StepTransactions {
         });
     }
 
+    /** Whether the thread's step may have left the schema of its guard row. */
+    public boolean mayHaveChangedSchema() {
+        return jta.activeTransaction().completion.branches().get(0).lease.mayHaveChangedSchema();
+    }
+
     /** Begins a call of a step in the thread's transaction. Returns null if there is none. */
     public Attempt begin(String step) {
         GlobalTransaction transaction = jta.callingTransaction();

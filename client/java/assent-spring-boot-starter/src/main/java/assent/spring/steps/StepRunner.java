@@ -103,7 +103,11 @@ final class StepRunner {
                 if (!jta.getRollbackOnly()) {
                     json.requireUnchanged(method, call.getArguments(), arguments);
                     if (doubt.expectsChange() || method.cancel.takesResult() && !method.alwaysCompensates) {
-                        transactions.inspectChanges(changes -> compensations.recordStep(step, owner, attempt.branch(), changes));
+                        transactions.inspectChanges(changes -> {
+                            if (!transactions.mayHaveChangedSchema()) {
+                                compensations.recordStep(step, owner, attempt.branch(), changes);
+                            }
+                        });
                     }
                     if (TransactionSynchronizationManager.getSynchronizations().stream().anyMatch(hooks::dependsOnOutcome)) {
                         doubt.warn("it has an after-commit or after-rollback listener, which follows the step's own commit and "
