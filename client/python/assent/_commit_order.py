@@ -1,11 +1,12 @@
 """Databases commit one after another, so each must keep its locks until the work that they protect is visible."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from ._scope import warn_once
 
 LOCK = re.compile(r"\bfor\s+(?:no\s+key\s+)?(?:update|share)\b|\block\s+in\s+share\b|_xact_lock\w*\s*\(|^lock\s")
+LOCKED_TABLE = re.compile(r"""\b(?:from|join)\s+(?:[`"]?\w+[`"]?\.)?[`"]?([\w$]+)""")
 SHARED_LOCK = re.compile(r"\bfor\s+share\b|\block\s+in\s+share\b")
 REMEDY = "lock each row in its own database, with SELECT FOR UPDATE"
 NO_ORDER = (
@@ -19,6 +20,10 @@ NESTED = (
 EARLY_COMMIT = (
     "the locks of an AT branch at {} end before its requests commit, so their next holder misses those writes: use the "
     "mode XA, or lock the rows in the called service"
+)
+UNDECIDED_READ = (
+    "an AT branch at {} locks rows of {} without writing that table.  The lock does not wait for a transaction that "
+    "holds the row, so the branch may rely on a value that is rolled back: update the row, or use the mode XA"
 )
 SHARED = f"a shared lock at {{}} ends at the prepare, so its next holder misses the writes elsewhere: {REMEDY}"
 SNAPSHOT = (
@@ -36,12 +41,20 @@ class Locks:
         self.readers: set[Locks] = set()  # the branches that have read without a lock while this one held locks
         self._order, self._is_mysql, self._has_snapshot = order, is_mysql, has_snapshot
         self._has_read = self._is_behind_lock = False
+        self._written: set[str] = set()
+        self._unwritten: set[frozenset[str]] = set()  # the tables of each locking read, if it writes none of them
 
-    def observe(self, text: str, is_write: bool) -> None:
+    def observe(self, text: str, written: Collection[str]) -> None:
         """`text` is a statement of the application, in lower case."""
+        is_call = text.startswith("call ")
+        is_write = is_call or bool(written)
+        if is_write and self._unwritten:
+            self._unwritten = {tables for tables in self._unwritten if not is_call and tables.isdisjoint(written)}
         others = [other for other in self._order.branches if other is not self]
         if LOCK.search(text):
             self.has_locked = True
+            if not is_write and (tables := frozenset(LOCKED_TABLE.findall(text))) and tables.isdisjoint(self._written):
+                self._unwritten.add(tables)
             self.has_brief_lock |= self._is_mysql and SHARED_LOCK.search(text) is not None
             for other in others:
                 other._is_behind_lock |= other._has_snapshot and other._has_read
@@ -54,6 +67,12 @@ class Locks:
                 if other.has_locked or other.has_written:
                     other.readers.add(self)
         self.has_written |= is_write
+        self._written.update(written)
+
+    def check_undecided_reads(self) -> None:
+        """In AT, only a write finds out that another transaction holds a row."""
+        for tables in self._unwritten:
+            warn_once(UNDECIDED_READ.format(self.resource, " and ".join(sorted(tables))))
 
     def is_guarding(self, others: Sequence["Locks"]) -> bool:
         """Whether the next holder of its locks would read what one of them writes."""
@@ -86,6 +105,9 @@ class CommitOrder:
         """The branches commit before the decision."""
         for branch in self._locks_over_requests:
             warn_once(EARLY_COMMIT.format(branch.resource))
+        if any(branch.has_written for branch in self.branches):
+            for branch in self.branches:
+                branch.check_undecided_reads()
 
     def arrange(self, is_nested: bool) -> list[int]:
         """Return the positions of the branches in the order in which they must commit, and warn if none is safe."""

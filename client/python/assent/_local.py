@@ -64,6 +64,10 @@ def find_overwrites(driver: object) -> Overwrites | None:
     return None if (local := enlisted.get(id(driver))) is None else local.overwrites
 
 
+def is_at_branch(driver: object) -> bool:
+    return (local := enlisted.get(id(driver))) is not None and local.is_at_branch
+
+
 def check_other_connection(driver: object, kind: str, name: object, sql: object, has_written: bool | None) -> None:
     """A framework has run `sql`.  Unless its connection is part of a block, it misses that block's writes.
 
@@ -166,6 +170,7 @@ class Local:
         self.missed = MissedRows()
         self.overwrites: Overwrites | None = None  # of a step or callback
         self._earlier_changes: int | None = None
+        self.is_at_branch = False
         self.parent: Call | None = None  # a global transaction that may undo this one after its commit
         self.before_commit: dict[object, Callable[[], Awaitable[None]]] = {}  # they follow all other statements
 

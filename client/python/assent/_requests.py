@@ -60,10 +60,17 @@ async def begin_new(transport: Transport, path: str, **fields: Any) -> dict[str,
 
 async def report(transport: Transport, path: str, wait: float = 0, if_decided: str = "", **fields: Any) -> State | None:
     """Tell the cluster what it would also find out by a timeout.  Raise `if_decided` if it has decided otherwise."""
+    response = await post_report(transport, path, wait, if_decided, **fields)
+    return None if response is None else parse_state(response)
+
+
+async def post_report(
+    transport: Transport, path: str, wait: float = 0, if_decided: str = "", **fields: Any
+) -> dict[str, Any] | None:
     named = _json.name_fields(wait_ms=limit_wait_ms(wait), **fields)
     try:
         with shield():
-            return parse_state(await transport.request("POST", path, named, timeout=REPORT_SECONDS))
+            return dict(await transport.request("POST", path, named, timeout=REPORT_SECONDS))
     except (Error, OutcomeUnknown) as error:
         if if_decided and getattr(error, "code", "") == "TXN_DECIDED":
             raise OutcomeUnknown(if_decided, fields["xid"]) from error

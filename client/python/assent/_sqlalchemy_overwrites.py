@@ -4,12 +4,18 @@ import functools
 from collections.abc import Sequence
 from typing import Any
 
-from sqlalchemy import Connection, Executable, bindparam, event, inspect, select
+from sqlalchemy import Connection, Executable, Integer, bindparam, event, inspect, select
 from sqlalchemy.orm import Mapper, PassiveFlag
 from sqlalchemy.orm.attributes import get_history
 
-from ._local import find_overwrites
+from ._local import find_overwrites, is_at_branch
 from ._overwrites import RowKey, is_comparable
+from ._scope import warn_once
+
+REUSED_VERSION = (
+    "an AT branch increments the version of {}.  A rollback restores the old number, so the next writer reuses this "
+    "one, and a stale update passes its check: use random versions, or the mode XA"
+)
 
 
 def identify_row(mapper: Any, instance: object) -> RowKey:
@@ -32,8 +38,12 @@ def note_insert(mapper: Any, connection: Connection, instance: object) -> None:
 
 @event.listens_for(Mapper, "before_update")
 def check_update(mapper: Any, connection: Connection, instance: object) -> None:
-    overwrites = find_overwrites(connection.connection.driver_connection)
-    if overwrites is None or mapper.version_id_col is not None:
+    driver = connection.connection.driver_connection
+    if mapper.version_id_col is not None:
+        if mapper.version_id_generator and isinstance(mapper.version_id_col.type, Integer) and is_at_branch(driver):
+            warn_once(REUSED_VERSION.format(mapper.class_.__name__))
+        return
+    if (overwrites := find_overwrites(driver)) is None:
         return
     state: Any = inspect(instance)
     if not overwrites.needs_check(key := identify_row(mapper, instance), has_identity_map=True):

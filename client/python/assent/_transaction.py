@@ -26,7 +26,16 @@ from ._handler import current_handler
 from ._local import Local, is_connector, open_local
 from ._lock_waits import branch_owners
 from ._psycopg_hooks import check_hidden_cursors
-from ._requests import COMMITTED, REPORT_SECONDS, begin_new, check_urls, post_undecided, report, report_heuristic
+from ._requests import (
+    COMMITTED,
+    REPORT_SECONDS,
+    begin_new,
+    check_urls,
+    post_report,
+    post_undecided,
+    report,
+    report_heuristic,
+)
 from ._resource import check_access, check_kind
 from ._rows import Rows
 from ._savepoints import Markers, check_losses, has_work, record_call
@@ -433,16 +442,13 @@ class BaseTransaction:
                     self._scope.tolerate_write(KEPT.format(resource))
         finally:
             await self._release()
-        # Only the type: the text of an exception may contain business data.  Only XA has undone its work by now.
-        undoes_later = self._mode != "XA" or self._has_children or bool(self._steps)
-        wait = wait if undoes_later and isinstance(cause, Exception) and not self._may_block_callbacks() else 0
-        doubt, name = self._get_doubt(), type(cause).__name__
-        state = await report_heuristic(self._transport, self.xid, doubt, wait) if doubt else None
-        state = state or await report(self._transport, "transaction/rollback", wait, xid=self.xid, reason=name)
-        self.state = state or self.state
+        wait = wait if isinstance(cause, Exception) and not self._may_block_callbacks() else 0
+        doubt = self._get_doubt()
+        # Only the type: the text of an exception may contain business data.
+        has_awaited_children = await self._request_rollback(doubt, type(cause).__name__, wait)
         if self._may_block_callbacks() and isinstance(cause, Exception):
             await self._finish_steps_here()
-        if not doubt and (remainder := self._describe_remainder()):
+        if not doubt and (remainder := self._describe_remainder(has_awaited_children)):
             log.warning("transaction %r is rolled back, but %s", self.xid, remainder)
             if self.state.outcome and self._scope.is_strict and isinstance(cause, Error):  # which promises a rollback
                 raise self._record_escape(remainder) from cause
@@ -457,12 +463,29 @@ class BaseTransaction:
             # The write may be deliberate, so the application gets the exception that it expects.
             cause.add_note(f"transaction {self.xid} is rolled back, but {doubt}")
 
-    def _describe_remainder(self) -> str:
+    async def _request_rollback(self, doubt: str, reason: str, wait: float) -> bool:
+        """Return whether it has waited for nested transactions, which may be of the mode AT."""
+        undoes_later = self._mode != "XA" or self._has_children or bool(self._steps)  # XA has undone its work by now
+        first_wait, path = wait if undoes_later else 0, "transaction/rollback"
+        if doubt and (state := await report_heuristic(self._transport, self.xid, doubt, first_wait)):
+            self.state = state
+        elif response := await post_report(self._transport, path, first_wait, xid=self.xid, reason=reason):
+            self.state = parse_state(response)
+            if wait and response.get("nestedCount") and self.state.status != "ROLLED_BACK":
+                if not undoes_later:  # those of parent=
+                    self.state = await report(self._transport, path, wait, xid=self.xid, reason=reason) or self.state
+                return True
+        return False
+
+    def _describe_remainder(self, has_awaited_children: bool) -> str:
         """What the cluster reports of a rollback that is not complete."""
-        if self.state.outcome and self._needs_restoring:
+        if self.state.outcome:
             return f"it has the outcome {self.state.outcome}, so a part of its work may have stayed"
-        is_pending = self._needs_restoring and self.state.status != "ROLLED_BACK"
-        return "the cluster has not restored the rows of its branches yet" if is_pending else ""
+        if self.state.status == "ROLLED_BACK":
+            return ""
+        if self._needs_restoring:
+            return "the cluster has not restored the rows of its branches yet"
+        return "the cluster has not undone its nested transactions yet" if has_awaited_children else ""
 
     async def _release(self) -> None:
         self._is_open = False
@@ -545,7 +568,7 @@ class AsyncTransaction(BaseTransaction):
             await local.begin(is_fenced=True, prepared_id=registered["preparedId"] if is_xa else "")
         if not is_xa:
             await local.database.enter_at(registered["preparedId"])
-            local.parent = self._make_call(registered["branch"], "try")
+            local.parent, local.is_at_branch = self._make_call(registered["branch"], "try"), True
         await local.database.mark()
         local.markers = Markers(local.database, local.owner, resource, self._guard_table, self._scope)
         self._tables.watch(local, resource).locks = locks

@@ -325,7 +325,7 @@ class TableUsage:
         if tables._block.is_joined and tables._block.step is None and tables.policy != "allow":
             self._follow_checks(text)
         if self.locks is not None:
-            self.locks.observe(text, bool(written) or text.startswith("call "))
+            self.locks.observe(text, written)
         if written:
             self.writes += 1
             self.on_write()
