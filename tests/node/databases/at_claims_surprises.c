@@ -84,23 +84,24 @@ static void a_trigger_does_not_write_the_journal_of_another_tenant_unnoticed(voi
 {
     static const char *const setup[] = {
         "create schema tenant", "create table tenant.odd (id int primary key, v int)",
-        "insert into tenant.odd values (1, 100)", "create table tenant.journal (v int)",
-        "comment on table tenant.journal is 'assent:no-rollback'"};
+        "insert into tenant.odd values (1, 100)", "create table tenant.daybook (v int)",
+        "comment on table tenant.daybook is 'assent:no-rollback'"};
     void *conn = *state;
     for (size_t i = 0; i < sizeof setup / sizeof setup[0]; i++)
         at_do(conn, setup[i]);
-    at_trigger(conn, "book", "after update on tenant.odd", "insert into journal values (new.v - old.v)");
+    at_trigger(conn, "book_tenant", "after update on tenant.odd",
+               "insert into daybook values (new.v - old.v)");
     at_enrol(conn, "tenant.odd");
     AT_BRANCH(conn, "x:tenant", "b", "set local search_path = tenant, public", "update odd set v = 70");
     assert_string_equal(roll_back(conn, "x:tenant"), DONE);
-    assert_string_equal(at_table(conn, "tenant.journal"), "-30\n30\n");
-    at_do(conn, "create table journal (v int)");
-    at_do(conn, "comment on table journal is 'assent:no-rollback'");
+    assert_string_equal(at_table(conn, "tenant.daybook"), "-30\n30\n");
+    at_do(conn, "create table daybook (v int)");
+    at_do(conn, "comment on table daybook is 'assent:no-rollback'");
     AT_BRANCH(conn, "x:hidden", "b", "set local search_path = tenant, public", "update odd set v = 70");
     assert_string_equal(roll_back(conn, "x:hidden"), FLAGGED);
     at_drop(conn, "tenant.odd");
     at_do(conn, "drop schema tenant cascade");
-    at_do(conn, "drop table journal");
+    at_do(conn, "drop table daybook");
 }
 
 /* The total is restored first, and the trigger then subtracts from zero. */
