@@ -24,6 +24,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.core.SpringVersion;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
@@ -66,7 +67,7 @@ class TenantSchemasTest {
     }
 
     private static DataSource route(DataSource pool, boolean isPostgresql, String home) {
-        return new LazyConnectionDataSourceProxy(new DelegatingDataSource(pool) {
+        DataSource router = new DelegatingDataSource(pool) {
             @Override
             public Connection getConnection() throws SQLException {
                 Connection connection = super.getConnection();
@@ -78,7 +79,9 @@ class TenantSchemasTest {
                 }
                 return connection;
             }
-        });
+        };
+        // The proxy of Spring 6.0 turns auto-commit on, which a connection in a JTA transaction refuses.
+        return SpringVersion.getVersion().startsWith("6.0.") ? router : new LazyConnectionDataSourceProxy(router);
     }
 
     private static String createSchema(String url) {
