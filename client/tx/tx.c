@@ -4,8 +4,10 @@
  *        '<---tx_close----'  '<--tx_commit, tx_rollback--'      chained: the next one is ACTIVE
  *
  * A function that its state does not allow returns TX_PROTOCOL_ERROR and changes nothing. */
+#include <stdatomic.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <sys/mman.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -19,7 +21,8 @@ enum state { CLOSED = 1, OPEN = 2, ACTIVE = 4 }; /* bits, for sets of them */
 
 static _Thread_local struct {
     enum state state;
-    pid_t pid; /* of the process that uses the connections */
+    pid_t pid;            /* of the process that uses the connections */
+    atomic_bool *is_busy; /* one of the processes that share the connections has a transaction */
     COMMIT_RETURN when_return;
     TRANSACTION_CONTROL control;
     TRANSACTION_TIMEOUT timeout; /* of the next transaction */
@@ -60,6 +63,7 @@ static void close_all(void)
 {
     assent_tx_branches_close(&tx.branches);
     assent_tx_manager_release();
+    munmap(tx.is_busy, sizeof *tx.is_busy);
     tx.state = CLOSED;
 }
 
@@ -73,9 +77,15 @@ int tx_open(void)
     tx.branches.manager = assent_tx_manager(tx.branches.detail);
     if (tx.branches.manager == NULL)
         return TX_FAIL;
+    tx.is_busy = mmap(NULL, sizeof *tx.is_busy, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (tx.is_busy == MAP_FAILED) {
+        assent_tx_manager_release();
+        return refuse("out of memory", TX_ERROR);
+    }
     if (!assent_tx_replace_client(tx.branches.manager, tx.branches.detail) ||
         !assent_tx_branches_open(&tx.branches)) {
         assent_tx_manager_release();
+        munmap(tx.is_busy, sizeof *tx.is_busy);
         return TX_ERROR;
     }
     tx.when_return = TX_COMMIT_COMPLETED;
@@ -105,6 +115,10 @@ static int begin(void)
     const pid_t pid = getpid();
     if (tx.pid != pid && !assent_tx_replace_client(tx.branches.manager, tx.branches.detail))
         return TX_ERROR;
+    if (atomic_exchange(tx.is_busy, true))
+        return refuse(
+            "another process has a transaction on the same connections: call tx_open() after fork()",
+            TX_ERROR);
     tx.pid = pid;
     if (tx.branches.left && (tx.recovered_ms == 0 || now_ms() >= tx.recovered_ms + RECOVER_MS)) {
         assent_tx_recover(&tx.branches);
@@ -113,6 +127,7 @@ static int begin(void)
     int rc = assent_tx_branches_begin(&tx.branches);
     tx.deadline_ms = tx.timeout != 0 ? now_ms() + tx.timeout * 1000 : 0;
     tx.state = rc == TX_OK ? ACTIVE : OPEN;
+    atomic_store(tx.is_busy, rc == TX_OK);
     return rc;
 }
 
@@ -125,6 +140,7 @@ int tx_begin(void)
 static int chain(int rc)
 {
     tx.state = OPEN;
+    atomic_store(tx.is_busy, false);
     if (tx.control == TX_UNCHAINED)
         return rc;
     char detail[TX_DETAIL_BYTES];

@@ -121,6 +121,31 @@ static void a_daemon_keeps_its_transaction_when_it_opens_again(void **state)
     assert_int_equal(status, 0);
 }
 
+static void a_child_cannot_begin_on_connections_that_its_parent_uses(void **state)
+{
+    int status, start[2];
+    char byte = 0;
+    (void)state;
+    assert_int_equal(tx_open(), TX_OK);
+    assert_int_equal(pipe(start), 0);
+    const pid_t child = fork();
+    if (child == 0) {
+        close(start[1]);
+        const bool is_refused = read(start[0], &byte, 1) == 1 && tx_begin() == TX_ERROR &&
+                                strstr(assent_tx_detail(), "call tx_open() after fork()") != NULL;
+        _exit(is_refused && move_money_in_child() ? 0 : 1);
+    }
+    begin();
+    assert_int_equal(write(start[1], &byte, 1), 1);
+    assert_int_equal(waitpid(child, &status, 0), child);
+    close(start[0]);
+    close(start[1]);
+    assert_int_equal(status, 0);
+    (void)pq_number(own_pq(), "update account set balance = 1");
+    assert_int_equal(tx_rollback(), TX_OK);
+    assert_balances(990, 1010);
+}
+
 /* As the switch of a vendor is named. */
 static void a_switch_is_found_by_library_and_symbol(void **state)
 {
@@ -353,6 +378,7 @@ int main(int argc, char **argv)
         CLAIM(two_databases_commit_together),
         CLAIM(a_child_process_leaves_the_transaction_of_its_parent_alone),
         CLAIM(a_daemon_keeps_its_transaction_when_it_opens_again),
+        CLAIM(a_child_cannot_begin_on_connections_that_its_parent_uses),
         CLAIM(one_writer_needs_no_decision),
         CLAIM(a_failed_statement_turns_all_back),
         CLAIM(a_commit_by_the_program_is_a_hazard),
