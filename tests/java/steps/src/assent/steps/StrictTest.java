@@ -411,6 +411,31 @@ class StrictTest {
                         () -> execute(warning, account, "b write")))));
     }
 
+    @Test
+    void anIncompleteRollbackOfANestedTransactionIsLogged() {
+        JdbcTemplate bank = Service.connect(POSTGRESQL);
+        bank.execute("create table parcel (id serial primary key); create table parcel_log (n int)");
+        CLIENT.post("/resource/bank-a/at/enrol", Map.of("table", "parcel"));
+        int account = openAccount(POSTGRESQL);
+        for (String unenrolled : List.of("", "insert into parcel_log values (1);")) {
+            List<String> warnings = StepsTest.collectWarnings("assent.jta", "Transaction {1} was rolled back", () ->
+                    assertThrows(ArithmeticException.class, () -> warning.run(true, () -> {
+                        warning.call(warning, () -> warning.stock.add(account, 1, Way.JDBC));
+                        String xid = UUID.randomUUID().toString();
+                        String id = CLIENT.post("/transaction/begin", Map.of("xid", xid, "mode", "AT", "parent",
+                                warning.jta.getTransactionKey(), "branches", List.of(Map.of("branch", "a", "resource", "bank-a"))))
+                                .at("/preparedIds/a").asText();
+                        bank.execute("begin; select assent_at.begin('" + id + "'); insert into parcel default values;"
+                                + unenrolled + "commit");
+                        CLIENT.post("/transaction/commit", Map.of("xid", xid));
+                        throw new ArithmeticException();
+                    })));
+            assertEquals(unenrolled.isEmpty() ? List.of() : List.of(true),
+                    warnings.stream().map(text -> text.contains("has the outcome UNVERIFIED")).toList(), warnings.toString());
+            assertEquals(0, bank.queryForObject("select count(*) from parcel", Integer.class));
+        }
+    }
+
     private static void runAt(Service service, Consumer<String> work) throws Exception {
         runAt(service, true, work);
     }

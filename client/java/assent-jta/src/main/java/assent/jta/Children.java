@@ -13,6 +13,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.Predicate;
 
 /**
  * The steps of a transaction, and the requests that it has sent to other services. The cluster lets a parent commit with a
@@ -166,21 +167,45 @@ final class Children {
     }
 
     /**
-     * Repeats the decision at {@code path} to wait, for a limited time, until the callbacks of all steps have succeeded.
+     * Repeats the decision at {@code path} to wait, for a limited time, until the transaction has ended.
      *
      * @param state the cluster's latest response
-     * @return the transaction's {@code outcome}
+     * @return the one after the wait
      */
-    String awaitSteps(String path, JsonNode state, long startNanos) {
+    JsonNode awaitEnd(String path, JsonNode state, long startNanos) {
         JsonNode latest = state;
         try {
             while (PENDING.contains(latest.path("status").asText()) && System.nanoTime() - startNanos < AWAIT_NS) {
                 latest = client.post(path + WAIT, Map.of("xid", xid), null);
             }
         } catch (AssentException e) { // the decision stands
-            AssentJta.LOG.log(Level.DEBUG, "Cannot wait for the steps of " + xid, e);
+            AssentJta.LOG.log(Level.DEBUG, "Cannot wait for the end of " + xid, e);
         }
-        return latest.path("outcome").asText();
+        return latest;
+    }
+
+    /**
+     * Waits for a rollback that undoes committed work: that of steps, or of nested transactions in another mode than XA.
+     *
+     * @param state the cluster's response to the rollback
+     * @return why the cluster has not undone all work, or null
+     */
+    String awaitRollback(JsonNode state, boolean ownsSteps) {
+        JsonNode latest = state;
+        try {
+            boolean undoesNested = state.path("nestedCount").asInt() > 0 && PENDING.contains(state.path("status").asText())
+                    && hasDescendant(node -> !node.path("mode").asText().equals("XA"));
+            if (ownsSteps || undoesNested) {
+                latest = awaitEnd("/transaction/rollback", state, System.nanoTime());
+            }
+            if (undoesNested && PENDING.contains(latest.path("status").asText())) {
+                return "the cluster has not undone its nested transactions yet";
+            }
+        } catch (AssentException e) { // the decision stands
+            AssentJta.LOG.log(Level.DEBUG, "Cannot read the transactions within " + xid, e);
+        }
+        String outcome = latest.path("outcome").asText();
+        return outcome.isEmpty() ? null : "it has the outcome " + outcome + ", so a part of its work may have stayed";
     }
 
     /** Waits for a limited time until the leader has committed all descendants, and returns the root's {@code outcome}. */
@@ -200,7 +225,7 @@ final class Children {
             for (long pause = FIRST_PAUSE_NS; !hasCommitted && System.nanoTime() - deadline < 0;
                     pause = Math.min(2 * pause, PAUSE_NS_MAX)) {
                 LockSupport.parkNanos(pause);
-                hasCommitted = !hasCommittingDescendant();
+                hasCommitted = !hasDescendant(node -> node.path("status").asText().equals("COMMITTING"));
             }
             return true;
         } catch (AssentException e) { // the decision stands
@@ -209,9 +234,9 @@ final class Children {
         }
     }
 
-    private boolean hasCommittingDescendant() {
+    private boolean hasDescendant(Predicate<JsonNode> condition) {
         for (JsonNode node : client.get("/transaction/" + xid + "/tree").path("nodes")) {
-            if (node.path("depth").asInt() > 0 && node.path("status").asText().equals("COMMITTING")) {
+            if (node.path("depth").asInt() > 0 && condition.test(node)) {
                 return true;
             }
         }

@@ -250,7 +250,7 @@ final class Completion {
         if (!refusals.isEmpty()) {
             throw error(XAException.XA_HEURMIX, "was committed, but a resource that seemed read-only refused", refusals.get(0));
         }
-        if (ownsSteps() && !children.awaitSteps("/transaction/commit", decided, decisionTime).isEmpty()) {
+        if (ownsSteps() && !children.awaitEnd("/transaction/commit", decided, decisionTime).path("outcome").asText().isEmpty()) {
             throw error(XAException.XA_HEURMIX, "was committed, but the cluster reports that a branch may not have been", null);
         }
         // Requests that only ran steps have begun no nested transaction.
@@ -332,8 +332,11 @@ final class Completion {
         if (nested && nesting.hasParentSteps()) {
             attempt(() -> client.post("/transaction/rollback", Map.of("xid", nesting.invitation.parent(),
                     "reason", "a request to another service ran steps and failed"), null));
-        } else if (urgent && ownsSteps()) {
-            children.awaitSteps("/transaction/rollback", decided, System.nanoTime());
+        } else if (urgent && !nested) {
+            String remainder = children.awaitRollback(decided, ownsSteps());
+            if (remainder != null && flag == null && found.isEmpty()) {
+                AssentJta.LOG.log(Level.WARNING, "Transaction {1} was rolled back, but {0}", remainder, xid);
+            }
         }
         if (escape != null) {
             return error(XAException.XA_HEURMIX, "was rolled back, but " + escape, cause);
