@@ -4,9 +4,10 @@ import re
 from collections.abc import Collection, Sequence
 
 from ._scope import warn_once
+from ._sql_text import LOCKING_READ, NAME
 
-LOCK = re.compile(r"\bfor\s+(?:no\s+key\s+)?(?:update|share)\b|\block\s+in\s+share\b|_xact_lock\w*\s*\(|^lock\s")
-LOCKED_TABLE = re.compile(r"""\b(?:from|join)\s+(?:[`"]?\w+[`"]?\.)?[`"]?([\w$]+)""")
+LOCK = re.compile(rf"{LOCKING_READ.pattern}|_xact_lock\w*\s*\(|^lock\s")
+LOCKED_TABLE = re.compile(rf"\b(?:from|join)\s+{NAME}")
 SHARED_LOCK = re.compile(r"\bfor\s+share\b|\block\s+in\s+share\b")
 REMEDY = "lock each row in its own database, with SELECT FOR UPDATE"
 NO_ORDER = (

@@ -21,8 +21,7 @@ from ._missed_rows import ENDED_BY_DRIVER, get_outside_transaction, transactions
 from ._postgresql import Psycopg2
 from ._psycopg_hooks import PSYCOPG2_METHODS
 from ._scope import REMEDY, Block, Scope, current, is_incidental, skipped_delivery, warn_once
-from ._sql_text import has_writing_clause, read_start
-from ._unseen_writes import WRITE
+from ._sql_text import WRITE, has_writing_clause, read_start
 
 # By module: its classes, whose methods run the application's statements.
 CLASSES = {

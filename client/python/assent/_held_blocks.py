@@ -13,7 +13,7 @@ from collections.abc import Iterator
 
 from ._blocking import is_blocking, is_in_event_loop
 from ._scope import warn_once
-from ._unseen_writes import UNLOCK
+from ._sql_text import UNLOCK
 
 WAIT_SECONDS = 0.5  # after the end of a block, because its handler may be waiting for the new one
 OVERDUE = (

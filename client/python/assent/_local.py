@@ -29,8 +29,8 @@ from ._mysql import ER_SP_DOES_NOT_EXIST
 from ._overwrites import Overwrites
 from ._savepoints import Effect, Markers, find_scope, follow_savepoints, parse_savepoints
 from ._scope import Block, current, is_incidental, warn_once
-from ._sql_text import calls_routine, has_writing_clause, read_start, reads_catalog
-from ._unseen_writes import WRITE, TableUsage, check_outside_rows
+from ._sql_text import WRITE, calls_routine, has_writing_clause, read_start, reads_catalog
+from ._unseen_writes import TableUsage, check_outside_rows
 
 IN_USE = "another block is using the connection: give each thread or task one of its own, as from a pool"
 CLIENT_ERRORS = range(2000, 3000)  # of MariaDB and MySQL

@@ -10,8 +10,7 @@ from ._database import list_classes
 from ._foreign import query, read_error_code
 from ._mysql import DUPLICATE_ERRORS, FAILED_IN_BULK, MAY_INSERT_IN_BULK
 from ._scope import warn_once
-from ._sql_text import read_start
-from ._unseen_writes import INCREMENT, WRITE
+from ._sql_text import INCREMENT, WRITE, read_start
 
 CONNECTIONS_MAX = 1000
 MYSQL_ABORTED = 1213, 1020  # a deadlock, and a conflict under MariaDB's innodb_snapshot_isolation

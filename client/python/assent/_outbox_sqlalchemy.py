@@ -22,8 +22,9 @@ from ._errors import Error
 from ._local import enlisted
 from ._missed_rows import forget_message
 from ._outbox import Pending
-from ._outbox_unlocked import ASSIGNMENTS, LOCKING_READ, get_assignments, watch_flushes
+from ._outbox_unlocked import ASSIGNMENTS, get_assignments, watch_flushes
 from ._scope import log, warn_once
+from ._sql_text import LOCKING_READ
 from ._sqlalchemy_drops import check_last_detached, last_detached
 from ._sqlalchemy_internals import autoflush, has_begun
 
@@ -97,7 +98,7 @@ def forget_messages(connection: Connection) -> None:
 def record_write(connection: Connection, cursor: Any, sql: str, values: object, context: Any, many: bool) -> None:
     if context and (context.is_crud or not cursor.description) and ONLY_MESSAGES not in context.execution_options:
         get_info(connection).pop(ONLY_MESSAGES, None)
-    elif ("FOR " in (upper := sql.upper()) or "SHARE" in upper) and LOCKING_READ.search(sql):
+    elif ("for" in (text := sql.lower()) or "share" in text) and LOCKING_READ.search(text):
         get_info(connection).setdefault(LOCKING_READS, set()).add(sql)
 
 

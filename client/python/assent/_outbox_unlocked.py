@@ -14,7 +14,6 @@ from sqlalchemy.orm import Session
 
 # In Session.info, the Assignments of its transaction.
 ASSIGNMENTS = "assent.outbox.assignments"
-LOCKING_READ = re.compile(r"\b(?:for (?:no key update|update|share)|lock in share mode)\b", re.IGNORECASE)
 SKIPPED = (
     "the last message of a key may be out of date: {} was assigned the value that it had, so SQLAlchemy does not "
     "write it, although another transaction may have changed it. Load the object with with_for_update(), or pass "

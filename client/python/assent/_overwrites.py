@@ -8,7 +8,6 @@ import datetime
 import decimal
 import enum
 import functools
-import re
 import uuid
 from collections.abc import Callable, Container, Sequence
 from typing import TYPE_CHECKING, Any
@@ -16,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from ._errors import Error
 from ._foreign import read_error_code
 from ._scope import warn_once
-from ._unseen_writes import LOCKING_READ
+from ._sql_text import LOCKING_READ, WORD
 
 if TYPE_CHECKING:
     from ._local import Local
@@ -26,7 +25,6 @@ RowKey = tuple[str, str]  # a table, and the repr() of a primary key
 Reader = Callable[[Any, bool], Sequence[object] | None]
 
 COMPARABLE_TYPES = {type(None), bool, int, float, str, dict, list, decimal.Decimal, datetime.date, uuid.UUID}
-WORD = re.compile(r"[\w$]+")
 ROWS_MAX = 10_000
 CALLS_MAX = 10_000
 UNSUPPORTED = "0A000"

@@ -18,7 +18,7 @@ from ._commit_order import LOCK, Locks
 from ._database import Database
 from ._savepoints import find_scope
 from ._scope import Block, current, warn_once, warn_or_refuse
-from ._sql_text import calls_routine, read_start, strip_values
+from ._sql_text import INCREMENT, LOCKING_READ, NAME, UNLOCK, WORD, WRITE, calls_routine, read_start, strip_values
 
 if TYPE_CHECKING:
     from ._local import Local
@@ -29,17 +29,8 @@ TABLES_HEADER = "Assent-Written-Tables"
 TABLES_MAX = 200
 ANY = "*"
 SOME = ""  # accompanies each table, so that a database with writes can be recognized
-NAME = r"""(?:[`"]?[\w$]+[`"]?\.)*[`"]?([\w$]+)"""
 INSERT = re.compile(rf"\binsert\s+(?:ignore\s+)?into\s+{NAME}|\breturning\b[^;()]*$")
-WRITE = re.compile(
-    r"\b(?:(?:insert|replace|merge)\s+(?:ignore\s+)?into|(?<!for )(?<!key )(?<!do )update|delete\s+from|copy)"
-    rf"\s+(?:(?:ignore|low_priority|only)\s+)*{NAME}"
-)
 DATA_STATEMENT = re.compile(r"\b(?:select|insert|replace|merge|update|delete|call|copy)\b")
-WORD = re.compile(r"[\w$]+")
-LOCKING_READ = re.compile(r"\bfor\s+(?:no\s+key\s+)?(?:update|share)\b|\block\s+in\s+share\b")
-INCREMENT = re.compile(r"""\b(\w+)[`"]?\s*=\s*\(*(?:[`"\w]+\.)?[`"]?\1\b""")
-UNLOCK = re.compile(r"\b(?:pg_advisory_unlock\w*|release_lock|release_all_locks)\s*\(")
 NOTIFY = re.compile(r"(?:^|;)\s*notify\s|\bpg_notify\s*\(")
 PREFIX_CHARACTERS = 4000  # only values follow
 INDIRECT_OBJECTS = """

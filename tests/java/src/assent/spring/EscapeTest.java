@@ -11,6 +11,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.client.AssentException;
 import assent.client.Guard;
+import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
 import assent.spring.StarterTest.Account;
 import assent.test.World;
@@ -27,12 +28,12 @@ import java.sql.Statement;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
+import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
 import java.util.regex.Matcher;
@@ -544,7 +545,7 @@ class EscapeTest {
 
     @Test
     void anEffectMayReadASecondDatabaseWithoutAWarning(CapturedOutput output) throws Exception {
-        ((AtomicBoolean) ReflectionTestUtils.getField(Class.forName("assent.jta.GuardedCall"), "WARNED")).set(false);
+        ((Set<?>) ReflectionTestUtils.getField(Warnings.JTA, "logged")).clear();
         try (ConfigurableApplicationContext context = start(beans -> { })) {
             DataSource own = context.getBean("bank-a", DataSource.class);
             JdbcTemplate other = new JdbcTemplate(context.getBean("bank-b", DataSource.class));

@@ -15,6 +15,7 @@ import assent.client.OutcomeUnknownException;
 import assent.client.Saga;
 import assent.client.Step;
 import assent.client.Tcc;
+import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
 import assent.jta.internal.Jdbc;
 import assent.steps.Shop.Code;
@@ -147,9 +148,9 @@ class ListenerTest {
     }
 
     private static void forgetWarnings() throws ReflectiveOperationException {
-        Field warned = Class.forName("assent.client.CallSites").getDeclaredField("WARNED");
+        Field warned = Warnings.class.getDeclaredField("logged");
         warned.setAccessible(true);
-        ((Set<?>) warned.get(null)).clear();
+        ((Set<?>) warned.get(Warnings.CLIENT)).clear();
     }
 
     @Test

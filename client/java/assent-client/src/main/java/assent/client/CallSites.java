@@ -2,8 +2,8 @@ package assent.client;
 
 import assent.client.Guard.Verdict;
 import assent.client.internal.GuardEntry;
+import assent.client.internal.Warnings;
 import java.lang.StackWalker.StackFrame;
-import java.lang.System.Logger.Level;
 import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
 import java.util.ArrayList;
@@ -13,13 +13,11 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
 /** Remembers how the application has entered the guard for recent calls. A true repetition enters it in the same way. */
 final class CallSites {
-    private static final System.Logger LOG = System.getLogger("assent.client");
     private static final int CALLS_MAX = 4096;
     private static final int STRIPES = 64;
     private static final int METHODS_MAX = 8;
@@ -27,7 +25,6 @@ final class CallSites {
             + "|org\\.springframework\\.(?:aop|cglib|jdbc|transaction)\\.");
     private static final Pattern DISPATCHERS = Pattern.compile("assent\\.(?:jta|spring)\\.|jakarta\\.|com\\.rabbitmq\\."
             + "|io\\.grpc\\.|org\\.(?:apache|glassfish|junit|quartz|springframework)\\.");
-    private static final Set<String> WARNED = ConcurrentHashMap.newKeySet();
     /** Every call passes here. With one lock, a thread that loses its core would stop all others. */
     private static final List<Map<List<String>, First>> FIRSTS =
             Stream.generate(() -> CallSites.<First>createBoundedMap(CALLS_MAX / STRIPES)).limit(STRIPES).toList();
@@ -70,32 +67,27 @@ final class CallSites {
         GuardEntry entry = new GuardEntry(call, verdict == Verdict.RUN, effect != null, methods,
                 compare(call, verdict, site, values.hashCode()));
         if (!LocalTransaction.passToStarter(entry) && entry.mistake() != null) {
-            warnOnce(entry.mistake());
+            Warnings.CLIENT.reportMistake(entry.mistake());
         }
         if (isDelivery && hasOtherName(call, site) && verdict == Verdict.RUN) {
-            warnOnce("the consumer at " + site + " handles a redelivered message again, under another name. Give it the same "
-                    + "name in all its threads, processes and queues");
+            Warnings.CLIENT.reportMistake("the consumer at " + site + " handles a redelivered message again, under another name. "
+                    + "Give it the same name in all its threads, processes and queues");
         }
         if (isDelivery && ProcessNames.isIn(call.branch())) {
-            warnOnce("the name of the consumer at " + site + " seems to contain a random id, a release, its thread, or the id "
-                    + "or host of its process. If it differs between workers or after a restart, a redelivered message is "
-                    + "handled again");
+            Warnings.CLIENT.reportMistake("the name of the consumer at " + site + " seems to contain a random id, a release, its "
+                    + "thread, or the id or host of its process. If it differs between workers or after a restart, a redelivered "
+                    + "message is handled again");
         }
         if (verdict == Verdict.NO_TRY) {
-            warnOnce("the guard refuses the confirm at " + site + ", because no try has committed here, so its transaction "
-                    + "cannot finish. Roll back if a try fails, and enter the guard in the try too, on the same database");
+            Warnings.CLIENT.reportMistake("the guard refuses the confirm at " + site + ", because no try has committed here, so "
+                    + "its transaction cannot finish. Roll back if a try fails, and enter the guard in the try too, on the same "
+                    + "database");
         }
         if (verdict == Verdict.EMPTY && call.followsSuccess()) {
-            warnOnce("the guard skips the compensation at " + site + ", although its action has succeeded, so the rollback may "
-                    + "leave that work. Enter the guard in the action too, on the same database");
+            Warnings.CLIENT.reportMistake("the guard skips the compensation at " + site + ", although its action has succeeded, "
+                    + "so the rollback may leave that work. Enter the guard in the action too, on the same database");
         }
         return verdict;
-    }
-
-    static void warnOnce(String mistake) {
-        if (WARNED.add(mistake)) {
-            LOG.log(Level.WARNING, "This may be a mistake: {0}", mistake);
-        }
     }
 
     /** From the innermost, up to the framework that has called them. */

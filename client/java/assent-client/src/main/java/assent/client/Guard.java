@@ -3,6 +3,7 @@ package assent.client;
 import assent.client.internal.CallThreads;
 import assent.client.internal.HandlerWatch;
 import assent.client.internal.OwnSql;
+import assent.client.internal.Warnings;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
@@ -219,9 +220,9 @@ public final class Guard {
         if (MESSAGE_ID.matcher(id).matches()) {
             return isFirst;
         } else if (isFirst) {
-            CallSites.warnOnce("Guard.consume() has got an id that is no Assent-Message-Id. If it changes with each delivery, as "
-                    + "MessageHeaders.getId() does, a redelivery is handled again. Pass that header, or give another "
-                    + "producer's id to Guard.consumeMessage()");
+            Warnings.CLIENT.reportMistake("Guard.consume() has got an id that is no Assent-Message-Id. If it changes with each "
+                    + "delivery, as MessageHeaders.getId() does, a redelivery is handled again. Pass that header, or give "
+                    + "another producer's id to Guard.consumeMessage()");
             return true;
         }
         String problem = consumer + " has handled the id " + id + " before, but that is no Assent-Message-Id, so this may be "
@@ -289,8 +290,8 @@ public final class Guard {
         try {
             if (CHECKED_SOURCES.add(dataSource) && !LocalTransaction.run(dataSource,
                     (connection, fenced) -> new GuardRows(connection, call, null, 0).hasSentMessage())) {
-                CallSites.warnOnce("the guard reports that a message's transaction has not committed, but no message has been "
-                        + "sent through this database. The handler of the query's URL must use that of the sender");
+                Warnings.CLIENT.reportMistake("the guard reports that a message's transaction has not committed, but no message "
+                        + "has been sent through this database. The handler of the query's URL must use that of the sender");
             }
         } catch (SQLException e) { // the response is known already
             LOG.log(Level.WARNING, "Cannot check whether this database has sent a message", e);

@@ -3,6 +3,7 @@ package assent.client;
 import assent.client.Guard.Verdict;
 import assent.client.internal.OwnSql;
 import assent.client.internal.Replays;
+import assent.client.internal.Warnings;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
@@ -342,8 +343,8 @@ final class GuardRows {
         }
         if (postgresql) {
             if (hasRow("select 1 from pg_catalog.pg_class where oid = to_regclass('assent_branch') and relpersistence = 'u'")) {
-                CallSites.warnOnce("the table assent_branch is unlogged, so a repetition after a crash of PostgreSQL runs again. "
-                        + "Make it logged");
+                Warnings.CLIENT.reportMistake("the table assent_branch is unlogged, so a repetition after a crash of PostgreSQL "
+                        + "runs again. Make it logged");
             }
         } else {
             Replays.check(connection.getMetaData().getURL());

@@ -3,6 +3,7 @@ package assent.client;
 import assent.client.internal.CallThreads;
 import assent.client.internal.GuardEntry;
 import assent.client.internal.RollbackWarnings;
+import assent.client.internal.Warnings;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Map;
@@ -119,8 +120,8 @@ final class LocalTransaction {
     private static void checkKeptChanges(Connection connection) throws SQLException {
         if (connection.getMetaData().getDatabaseProductName().matches("MariaDB|MySQL")
                 && RollbackWarnings.hasKeptChanges(connection)) {
-            CallSites.warnOnce("a failed effect has left changes in a table without transactions, such as MyISAM, and a "
-                    + "repetition makes them again. Convert that table to InnoDB");
+            Warnings.CLIENT.reportMistake("a failed effect has left changes in a table without transactions, such as MyISAM, and "
+                    + "a repetition makes them again. Convert that table to InnoDB");
         }
     }
 

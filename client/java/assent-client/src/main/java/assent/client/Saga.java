@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.Warnings;
 import java.time.Duration;
 import java.util.Map;
 
@@ -30,8 +31,8 @@ public final class Saga {
         int exposed = Boolean.TRUE.equals(fields.get("concurrent")) && steps.size() > 1 ? steps.size() : steps.size() - 1;
         if (!"retry".equals(fields.get("onFailure"))
                 && steps.stream().limit(Math.max(0, exposed)).anyMatch(step -> step.get("compensateUrl") == null)) {
-            CallSites.warnOnce("a step of a saga has no compensation, so its work stays if another step fails, although the "
-                    + "saga is then ROLLED_BACK. If there is nothing to undo, declare compensate(\"\")");
+            Warnings.CLIENT.reportMistake("a step of a saga has no compensation, so its work stays if another step fails, "
+                    + "although the saga is then ROLLED_BACK. If there is nothing to undo, declare compensate(\"\")");
         }
         return LocalTransaction.watchEnclosing(fields, client.postAndWait("/transaction/saga", fields, wait));
     }

@@ -5,6 +5,7 @@ import assent.client.internal.GuardEntry;
 import assent.client.internal.GuardScope;
 import assent.client.internal.HandlerWatch;
 import assent.client.internal.OwnSql;
+import assent.client.internal.Warnings;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
 import java.sql.Connection;
@@ -31,10 +32,7 @@ import org.springframework.util.ReflectionUtils;
 /** A {@link LocalTransaction} of the application's transaction manager. This class is loaded only if Spring is present. */
 final class SpringTransaction {
     private static final System.Logger LOG = System.getLogger("assent.client");
-    private static final AtomicBoolean WARNED = new AtomicBoolean();
     private static final AtomicBoolean WARNED_OF_SUBMISSION = new AtomicBoolean();
-    private static final AtomicBoolean WARNED_OF_DIALECT = new AtomicBoolean();
-    private static final AtomicBoolean WARNED_OF_DISCARD = new AtomicBoolean();
     private static final ClassValue<Boolean> IS_CALLBACK = new ClassValue<>() {
         @Override
         protected Boolean computeValue(Class<?> type) {
@@ -79,17 +77,15 @@ final class SpringTransaction {
                 && TransactionSynchronizationManager.hasResource(source)) {
             return runInEnclosing(given, (ConnectionHolder) TransactionSynchronizationManager.getResource(source), work);
         }
-        if (enclosed && !WARNED.getAndSet(true)) {
-            LOG.log(Level.WARNING, "The guard was called within a transaction, which it suspends. Entities and connections of "
+        if (enclosed) {
+            Warnings.CLIENT.logOnce("The guard was called within a transaction, which it suspends. Entities and connections of "
                     + "that transaction do not commit with the guard rows: obtain them within the effect");
         }
         boolean jta = manager instanceof JtaTransactionManager;
         TransactionStatus status = begin(manager);
         if (!jta && !TransactionSynchronizationManager.hasResource(source)) {
-            if (!WARNED_OF_DIALECT.getAndSet(true)) {
-                LOG.log(Level.WARNING, "{0} does not share its connection, so changes through JPA do not commit with the guard "
-                        + "rows: give it a JpaDialect that does", manager.getClass().getSimpleName());
-            }
+            Warnings.CLIENT.logOnce("{0} does not share its connection, so changes through JPA do not commit with the guard "
+                    + "rows: give it a JpaDialect that does", manager.getClass().getSimpleName());
             manager.rollback(status);
             manager = new DataSourceTransactionManager(source);
             status = begin(manager);
@@ -126,8 +122,8 @@ final class SpringTransaction {
             if (holder.isRollbackOnly()) {
                 throw new SQLException(ROLLBACK_ONLY);
             } else if (countCallbacks() > earlierCallbacks) {
-                CallSites.warnOnce("an effect commits an enclosing transaction before its own callbacks or listeners, so a "
-                        + "repetition skips their work. Call the guard outside @Transactional");
+                Warnings.CLIENT.reportMistake("an effect commits an enclosing transaction before its own callbacks or listeners, "
+                        + "so a repetition skips their work. Call the guard outside @Transactional");
             }
             return result;
         });
@@ -175,10 +171,8 @@ final class SpringTransaction {
         } catch (RuntimeException e) {
             LOG.log(Level.DEBUG, "A session has changes that could not be written", e);
         }
-        if (!WARNED_OF_DISCARD.getAndSet(true)) {
-            LOG.log(Level.WARNING, "The guard has skipped an effect, and has detached the entities of open-in-view so that no "
-                    + "earlier change is written. Later changes to them are lost too: load and change them within the effect");
-        }
+        Warnings.CLIENT.logOnce("The guard has skipped an effect, and has detached the entities of open-in-view so that no "
+                + "earlier change is written. Later changes to them are lost too: load and change them within the effect");
         invoke(manager, "clear");
     }
 

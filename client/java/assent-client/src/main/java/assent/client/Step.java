@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.Warnings;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -49,8 +50,8 @@ public final class Step {
             requireUrl("actionUrl", fields.get("actionUrl"));
             if (fields.get("payload") != null && "".equals(fields.get("actionUrl"))
                     && Objects.toString(fields.get("compensateUrl"), "").isEmpty()) {
-                CallSites.warnOnce("a step has a payload but only empty URLs, so it succeeds without a call. Check the settings "
-                        + "of those URLs");
+                Warnings.CLIENT.reportMistake("a step has a payload but only empty URLs, so it succeeds without a call. Check "
+                        + "the settings of those URLs");
             }
         }
         return fields;

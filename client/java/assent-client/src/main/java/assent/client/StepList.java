@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.Warnings;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.util.AbstractList;
 import java.util.ArrayList;
@@ -30,8 +31,8 @@ final class StepList extends AbstractList<Map<String, Object>> {
             if (earlier != null && payload instanceof Map) {
                 earlier.steps.forEach(index -> steps.get(index).put("payload", earlier.values));
             } else if (earlier != null) {
-                CallSites.warnOnce("two steps have one " + payload.getClass().getName() + " as their payload, which has been "
-                        + "changed in between, but both get its last values. Create a payload for each");
+                Warnings.CLIENT.reportMistake("two steps have one " + payload.getClass().getName() + " as their payload, which "
+                        + "has been changed in between, but both get its last values. Create a payload for each");
             }
             uses.put(payload, new Use(values, new ArrayList<>()));
         }

@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.Warnings;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.time.Duration;
 import java.util.Collections;
@@ -25,8 +26,8 @@ public final class Tcc implements AutoCloseable {
         this.xid = begun.path("xid").asText();
         this.incarnation = begun.path("incarnation").asText();
         if (!begun.path("created").asBoolean(true)) {
-            CallSites.warnOnce("beginTcc() has got the xid of an existing transaction. That may have ended, and otherwise its "
-                    + "earlier branches share the decision. Use a new xid for each attempt");
+            Warnings.CLIENT.reportMistake("beginTcc() has got the xid of an existing transaction. That may have ended, and "
+                    + "otherwise its earlier branches share the decision. Use a new xid for each attempt");
         }
     }
 
@@ -49,8 +50,8 @@ public final class Tcc implements AutoCloseable {
             throw e;
         }
         if (tries.containsKey(name)) {
-            CallSites.warnOnce("Tcc.branch() has got the same name twice, so the guard skips the second try. Give each piece of "
-                    + "work a name of its own, and repeat a try with the headers that it had");
+            Warnings.CLIENT.reportMistake("Tcc.branch() has got the same name twice, so the guard skips the second try. Give "
+                    + "each piece of work a name of its own, and repeat a try with the headers that it had");
         }
         Map<String, String> headers = new LinkedHashMap<>();
         headers.put("Assent-Encoding", "percent");
@@ -101,8 +102,8 @@ public final class Tcc implements AutoCloseable {
     public TransactionState rollback(Duration wait) {
         decided = true;
         if (!List.copyOf(tries.values()).stream().allMatch(headers -> headers.isRead)) {
-            CallSites.warnOnce("the headers that Tcc.branch() returns were not used. If the try has run without them, a guarded "
-                    + "cancel finds no try and leaves its work. Make the try with those headers, through the guard");
+            Warnings.CLIENT.reportMistake("the headers that Tcc.branch() returns were not used. If the try has run without them, "
+                    + "a guarded cancel finds no try and leaves its work. Make the try with those headers, through the guard");
         }
         boolean interrupted = Thread.interrupted(); // or the client would send nothing, and the locks would stay
         try {

@@ -1,8 +1,7 @@
 package assent.jta;
 
-import java.lang.System.Logger.Level;
+import assent.client.internal.Warnings;
 import java.util.List;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BooleanSupplier;
 
 /**
@@ -11,8 +10,6 @@ import java.util.function.BooleanSupplier;
  * of its own, and keeps all that.
  */
 final class GuardedCall {
-    private static final AtomicBoolean WARNED = new AtomicBoolean();
-
     /** Whether the latest outermost method still runs. Null if the framework does not report methods. */
     private BooleanSupplier method;
     private boolean hadMethod;
@@ -40,10 +37,9 @@ final class GuardedCall {
         if (mayHaveRunMethod() && writers.stream().noneMatch(branch -> branch.id.isLocal())) {
             return List.of();
         }
-        if (writers.stream().anyMatch(branch -> branch != first && seemsToWrite(branch.lease)) && !WARNED.getAndSet(true)) {
-            AssentJta.LOG.log(Level.WARNING, "An effect of the guard at {0} also writes elsewhere. That work commits before the "
-                    + "guard rows, so a crash can repeat it. Set assent.strict=true to commit both together",
-                    first.resource.name());
+        if (writers.stream().anyMatch(branch -> branch != first && seemsToWrite(branch.lease))) {
+            Warnings.JTA.logOnce("An effect of the guard at {0} also writes elsewhere. That work commits before the guard rows, "
+                    + "so a crash can repeat it. Set assent.strict=true to commit both together", first.resource.name());
         }
         return writers.stream().filter(branch -> branch == first || branch.id.isLocal() || !mayHaveRunMethod()).toList();
     }

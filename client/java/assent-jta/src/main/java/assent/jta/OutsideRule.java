@@ -1,15 +1,13 @@
 package assent.jta;
 
+import assent.client.internal.Warnings;
 import assent.jta.internal.WriteRule;
-import java.lang.System.Logger.Level;
 import java.sql.SQLException;
-import java.util.concurrent.atomic.AtomicBoolean;
 
 /** For a statement on a pool of assent that does not belong to the transaction of its thread. */
 record OutsideRule(AssentJta jta) implements WriteRule {
     static final String REASON = "a connection or statement that was obtained outside the current transaction takes no part in "
             + "it. Obtain it within the transaction";
-    private static final AtomicBoolean WARNED = new AtomicBoolean();
 
     @Override
     public boolean refusesWrites() {
@@ -30,8 +28,6 @@ record OutsideRule(AssentJta jta) implements WriteRule {
 
     @Override
     public void noteUncheckedQuery() {
-        if (!WARNED.getAndSet(true)) {
-            AssentJta.LOG.log(Level.WARNING, "A query may call a function that writes, but {0}", REASON);
-        }
+        Warnings.JTA.logOnce("A query may call a function that writes, but {0}", REASON);
     }
 }

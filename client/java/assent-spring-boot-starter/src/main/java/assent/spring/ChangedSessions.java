@@ -1,7 +1,7 @@
 package assent.spring;
 
+import assent.client.internal.Warnings;
 import jakarta.persistence.PersistenceException;
-import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
@@ -9,7 +9,6 @@ import java.util.HashMap;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
 import org.hibernate.FlushMode;
@@ -31,8 +30,6 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * @param states the attributes of the sessions' entities at the begin
  */
 record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Object[]> states) implements TransactionSynchronization {
-    private static final System.Logger LOG = System.getLogger("assent.spring");
-    private static final AtomicBoolean WARNED = new AtomicBoolean();
 
     /** Call it before the transaction begins, because the question would make a session join. Null if there are none. */
     static ChangedSessions find() {
@@ -119,10 +116,10 @@ record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Object[]> 
         if (states.entrySet().stream().anyMatch(state -> current.containsKey(state.getKey())
                 && !Arrays.equals(state.getValue(), current.get(state.getKey())))) {
             EntityManagers.joinBound(null);
-        } else if (!WARNED.getAndSet(true)) {
-            LOG.log(Level.WARNING, "An entity was changed before a transaction that has not used JPA, so that transaction writes "
-                    + "no entity (spring.jpa.open-in-view). Set assent.strict=true to write them as JpaTransactionManager does, "
-                    + "and detach an entity before changing it for display");
+        } else {
+            Warnings.SPRING.logOnce("An entity was changed before a transaction that has not used JPA, so that transaction "
+                    + "writes no entity (spring.jpa.open-in-view). Set assent.strict=true to write them as JpaTransactionManager "
+                    + "does, and detach an entity before changing it for display");
         }
     }
 }

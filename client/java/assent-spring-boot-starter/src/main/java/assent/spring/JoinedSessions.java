@@ -1,19 +1,18 @@
 package assent.spring;
 
 import assent.client.AssentException;
+import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.spring.web.SpringInternals;
 import jakarta.persistence.EntityManagerFactory;
-import java.lang.System.Logger.Level;
 import java.lang.reflect.Field;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.IntStream;
 import org.hibernate.FlushMode;
 import org.hibernate.Hibernate;
@@ -35,8 +34,6 @@ import org.springframework.util.ReflectionUtils;
 
 /** Hibernate's sessions at the boundaries of {@link JoinedMethods}. This class is loaded only if Hibernate is present. */
 final class JoinedSessions {
-    private static final System.Logger LOG = System.getLogger("assent.spring");
-    private static final AtomicBoolean WARNED = new AtomicBoolean();
     private static final Field IS_NEW = SpringInternals.findField(
             EntityManagerFactoryUtils.class.getName() + "$TransactionalEntityManagerSynchronization", "newEntityManager",
             boolean.class);
@@ -188,11 +185,9 @@ final class JoinedSessions {
             jta.markForRollback(refusal);
             throw refusal;
         }
-        if (!WARNED.getAndSet(true)) {
-            LOG.log(Level.WARNING, "A joined request has changed an entity outside any @Transactional method. The change is "
-                    + "written, unlike in a request without a transaction. Annotate the handler with @Transactional to keep "
-                    + "it, or with @Transactional(readOnly = true) to discard it");
-        }
+        Warnings.SPRING.logOnce("A joined request has changed an entity outside any @Transactional method. The change is "
+                + "written, unlike in a request without a transaction. Annotate the handler with @Transactional to keep it, or "
+                + "with @Transactional(readOnly = true) to discard it");
     }
 
     private void release(Session session) {

@@ -1,6 +1,7 @@
 package assent.spring;
 
 import assent.client.AssentException;
+import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.Framework;
@@ -26,7 +27,6 @@ record SpringFramework(AssentJta jta, String localManager, boolean sideManager, 
         boolean refusesAllDoubts, boolean hasCache, MonitorCheck monitors, WorkerWrites workerWrites)
         implements Framework, WriteRule {
     private static final System.Logger LOG = System.getLogger("assent.spring");
-    private static final AtomicBoolean WARNED = new AtomicBoolean();
     private static final AtomicBoolean WARNED_OF_QUERY = new AtomicBoolean();
     private static final String DATABASE = "this database, where a write commits by itself";
 
@@ -94,9 +94,7 @@ record SpringFramework(AssentJta jta, String localManager, boolean sideManager, 
     }
 
     private void noteEscape(String reason) {
-        if (!WARNED.getAndSet(true)) {
-            LOG.log(Level.WARNING, "Set assent.strict=true to refuse this: {0}", reason);
-        }
+        Warnings.SPRING.logOnce("Set assent.strict=true to refuse this: {0}", reason);
         LocalScope.find().noteEscape(jta.escapeLog(), reason);
     }
 

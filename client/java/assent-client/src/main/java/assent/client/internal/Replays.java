@@ -1,24 +1,19 @@
 package assent.client.internal;
 
-import java.lang.System.Logger.Level;
-import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.regex.Pattern;
 
 /** Not part of the API. MariaDB's driver can repeat a transaction on a new connection, and ignores its new results. */
 public final class Replays {
     private static final Pattern OPTION = Pattern.compile("(?i)[?&]transactionReplay(?:=true|=1|=)?(?:&|$)");
-    private static final Set<Integer> WARNED = ConcurrentHashMap.newKeySet();
 
     private Replays() {
     }
 
     /** {@code url} is that of a connection's metadata, and may be null. */
     public static void check(String url) {
-        if (url != null && OPTION.matcher(url).find() && WARNED.add(url.hashCode())) {
-            System.getLogger("assent.client").log(Level.WARNING, "This may be a mistake: {0}", "a connection has the option "
-                    + "transactionReplay, so after its loss the driver may run a committed branch or a guarded call again. "
-                    + "Remove that option");
+        if (url != null && OPTION.matcher(url).find()) {
+            Warnings.CLIENT.reportMistake("a connection has the option transactionReplay, so after its loss the driver may run a "
+                    + "committed branch or a guarded call again. Remove that option");
         }
     }
 }

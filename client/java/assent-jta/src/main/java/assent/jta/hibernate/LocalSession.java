@@ -1,17 +1,16 @@
 package assent.jta.hibernate;
 
 import assent.client.AssentException;
+import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
 import assent.jta.internal.Jdbc;
 import jakarta.transaction.Synchronization;
-import java.lang.System.Logger.Level;
 import java.lang.ref.WeakReference;
 import java.lang.reflect.Method;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.WeakHashMap;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
 import org.hibernate.FlushMode;
@@ -25,7 +24,6 @@ import org.hibernate.event.spi.EventType;
  * that commit. A commit that would leave its changes unwritten therefore fails.
  */
 final class LocalSession implements SessionEventListener {
-    private static final System.Logger LOG = System.getLogger("assent.jta");
     private static final String REASON = "an entity of a resource-local persistence unit was changed without a transaction of "
             + "that unit, and a JTA transaction does not write it. Use setJtaDataSource(), EntityManagerFactoryBuilder's "
             + "jta(true), transaction-type=\"JTA\" or hibernate.transaction.coordinator_class=jta";
@@ -39,7 +37,6 @@ final class LocalSession implements SessionEventListener {
             each.watchOlder();
         }
     });
-    private static final AtomicBoolean WARNED = new AtomicBoolean();
 
     private final transient AssentJta jta;
     private final transient WeakReference<Session> reference;
@@ -84,9 +81,7 @@ final class LocalSession implements SessionEventListener {
             return;
         }
         jta.putResource(this, true);
-        if (!WARNED.getAndSet(true)) {
-            LOG.log(Level.WARNING, "Set assent.strict=true to refuse this: {0}", REASON);
-        }
+        Warnings.JTA.logOnce("Set assent.strict=true to refuse this: {0}", REASON);
     }
 
     private void watch() {

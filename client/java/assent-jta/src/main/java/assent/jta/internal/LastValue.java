@@ -1,7 +1,7 @@
 package assent.jta.internal;
 
 import assent.client.internal.OwnSql;
-import java.lang.System.Logger.Level;
+import assent.client.internal.Warnings;
 import java.sql.Connection;
 import java.util.Locale;
 
@@ -9,24 +9,21 @@ import java.util.Locale;
 final class LastValue {
     /** The identity hash of the connection on which the thread has just sent a message, or null. */
     private static final ThreadLocal<Integer> SENDER = new ThreadLocal<>();
-    private static final System.Logger LOG = System.getLogger("assent.jta");
-    private static volatile boolean hasWarned;
 
     private LastValue() {
     }
 
     /** Call it for each statement. Only the first after a send counts, because any may draw another value. */
     static void check(Connection connection, String sql) {
-        if (hasWarned || sql == null) {
+        if (sql == null) {
             return;
         } else if (OwnSql.find() == OwnSql.SEND) {
             SENDER.set(System.identityHashCode(connection));
         } else if (OwnSql.find() == null && SENDER.get() != null && SENDER.get() == System.identityHashCode(connection)) {
             SENDER.remove();
             if (sql.toLowerCase(Locale.ROOT).contains("lastval(")) {
-                hasWarned = true;
-                LOG.log(Level.WARNING, "This may be a mistake: {0}", "lastval() follows a send(), and returns the position of "
-                        + "that message. Use RETURNING or currval()");
+                Warnings.JTA.reportMistake("lastval() follows a send(), and returns the position of that message. Use RETURNING "
+                        + "or currval()");
             }
         }
     }

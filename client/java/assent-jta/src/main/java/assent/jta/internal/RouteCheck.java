@@ -1,8 +1,7 @@
 package assent.jta.internal;
 
-import java.lang.System.Logger.Level;
+import assent.client.internal.Warnings;
 import java.sql.SQLException;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.UnaryOperator;
 import javax.sql.DataSource;
 
@@ -11,8 +10,6 @@ import javax.sql.DataSource;
  * refuses a statement on that connection after the router has chosen another database.
  */
 public final class RouteCheck {
-    private static final System.Logger LOG = System.getLogger("assent.jta");
-    private static final AtomicBoolean WARNED = new AtomicBoolean();
     private static final String REASON = "a routing data source has changed its target within a transaction, but Spring keeps "
             + "the connection to the first one. Use the DataSource bean of each database, or set assent.sticky-routing=true if "
             + "all statements are meant for the first";
@@ -46,8 +43,8 @@ public final class RouteCheck {
             Object result = Jdbc.forward(statement, method, args);
             if (Jdbc.seemsToWrite(Jdbc.findSql(prepared, args), result)) {
                 requireReplica(route);
-            } else if (!WARNED.getAndSet(true)) {
-                LOG.log(Level.WARNING, "A query may have reached the wrong database: {0}", REASON);
+            } else {
+                Warnings.JTA.logOnce("A query may have reached the wrong database: {0}", REASON);
             }
             return result;
         });

@@ -1,7 +1,7 @@
 package assent.spring.steps;
 
+import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
-import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
@@ -125,9 +125,8 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
         methods.forEach(method -> declared.put(method, register(new StepMethod(type, method), bean, name)));
         Object proxy = intercept(bean, type, declared);
         if (started) {
-            System.getLogger("assent.spring").log(Level.WARNING, "This may be a mistake: {0}", "the bean '" + name + "' has "
-                    + "steps, but is created after the start, so a new instance cannot run their callbacks. Let its FactoryBean "
-                    + "or @Lazy method declare the bean's class");
+            Warnings.SPRING.reportMistake("the bean '" + name + "' has steps, but is created after the start, so a new instance "
+                    + "cannot run their callbacks. Let its FactoryBean or @Lazy method declare the bean's class");
             verify(declared.values());
         }
         return proxy;
@@ -137,9 +136,8 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
     private void warnOfInterface(Object bean, String name) {
         if (Proxy.isProxyClass(bean.getClass())
                 && Stream.of(bean.getClass().getInterfaces()).anyMatch(type -> !findAnnotated(type).isEmpty())) {
-            System.getLogger("assent.spring").log(Level.WARNING, "This may be a mistake: {0}", "an interface of the bean '" + name
-                    + "' declares a step, which has no effect on a proxy such as a repository, so no callback runs. Declare "
-                    + "the step in a class of your own");
+            Warnings.SPRING.reportMistake("an interface of the bean '" + name + "' declares a step, which has no effect on a "
+                    + "proxy such as a repository, so no callback runs. Declare the step in a class of your own");
         }
     }
 
@@ -198,8 +196,8 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
         method.require(bean instanceof Advised || !Modifier.isFinal(method.type.getModifiers()),
                 "its class is final, so Spring cannot create a proxy");
         if (AnnotatedElementUtils.hasAnnotation(method.method, Cacheable.class)) { // that aspect encloses ours
-            System.getLogger("assent.spring").log(Level.WARNING, "This may be a mistake: {0}", "the step " + method.name + " is "
-                    + "@Cacheable, so a later call is skipped although a rollback has compensated the first. Remove that cache");
+            Warnings.SPRING.reportMistake("the step " + method.name + " is @Cacheable, so a later call is skipped although a "
+                    + "rollback has compensated the first. Remove that cache");
         }
         BoundStep step = new BoundStep(method, bean);
         for (String name : method.listNames()) {

@@ -1,7 +1,7 @@
 package assent.spring.web;
 
+import assent.client.internal.Warnings;
 import jakarta.servlet.http.HttpServletRequest;
-import java.lang.System.Logger.Level;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
 import java.util.function.UnaryOperator;
@@ -14,7 +14,6 @@ import org.springframework.util.StringUtils;
 final class RequiredPaths {
     private final AntPathMatcher matcher = new AntPathMatcher();
     private final List<String> patterns;
-    private volatile boolean hasWarned;
 
     RequiredPaths(List<String> entries) {
         for (String entry : entries) {
@@ -45,10 +44,9 @@ final class RequiredPaths {
         String routed = removePrefix(sent, normalize(request.getContextPath(), RequiredPaths::decode));
         boolean isRequired = Stream.of(routed, below.isEmpty() ? routed : removePrefix(routed, request.getServletPath()),
                         normalize(request.getServletPath() + below, segment -> segment)).distinct().anyMatch(this::isListed);
-        if (!isRequired && !hasWarned && !sent.equals(routed) && isListed(sent)) { // a route may repeat the context path
-            hasWarned = true;
-            System.getLogger("assent.spring").log(Level.WARNING, "An entry of assent.propagation.required seems to include the "
-                    + "context path {0}, and so protects nothing. Remove that prefix", request.getContextPath());
+        if (!isRequired && !sent.equals(routed) && isListed(sent)) { // a route may repeat the context path
+            Warnings.SPRING.logOnce("An entry of assent.propagation.required seems to include the context path {0}, and so "
+                    + "protects nothing. Remove that prefix", request.getContextPath());
         }
         return isRequired;
     }
