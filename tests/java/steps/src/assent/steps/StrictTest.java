@@ -422,9 +422,9 @@ class StrictTest {
                     assertThrows(ArithmeticException.class, () -> warning.run(true, () -> {
                         warning.call(warning, () -> warning.stock.add(account, 1, Way.JDBC));
                         String xid = UUID.randomUUID().toString();
-                        String id = CLIENT.post("/transaction/begin", Map.of("xid", xid, "mode", "AT", "parent",
-                                warning.jta.getTransactionKey(), "branches", List.of(Map.of("branch", "a", "resource", "bank-a"))))
-                                .at("/preparedIds/a").asText();
+                        String id = CLIENT.post("/transaction/begin", Map.of("xid", xid, "mode", "AT",
+                                "parent", warning.jta.getTransactionKey(),
+                                "branches", List.of(Map.of("branch", "a", "resource", "bank-a")))).at("/preparedIds/a").asText();
                         bank.execute("begin; select assent_at.begin('" + id + "'); insert into parcel default values;"
                                 + unenrolled + "commit");
                         CLIENT.post("/transaction/commit", Map.of("xid", xid));
