@@ -117,6 +117,21 @@ static bool end_if_unfinished(struct databases_request *r, const struct conn_ans
     return true;
 }
 
+static void look_at_row(struct databases_request *r);
+
+static void on_lost_note_undone(struct databases_request *r, const struct conn_answer *a)
+{
+    if (a->class == CONN_DONE)
+        look_at_row(r);
+    else
+        task_fail(r, a);
+}
+
+static bool is_note(const struct conn_answer *a)
+{
+    return strtol(rows_text(a->rows, 0, 0), NULL, 10) == ASSENT_GUARD_CONFIRMED;
+}
+
 static void on_row_read(struct databases_request *r, const struct conn_answer *a)
 {
     const bool found = a->class == CONN_DONE && a->rows->n > 0;
@@ -130,6 +145,10 @@ static void on_row_read(struct databases_request *r, const struct conn_answer *a
         verify_acknowledgement(r);
     } else if (a->class != CONN_DONE && a->class != CONN_NO_TABLE) {
         task_fail(r, a);
+    } else if (found && r->call.noted &&
+               is_note(a)) { /* another session has ended it since this call's note */
+        r->call.noted = false;
+        task_sql(r, DIALECT_NOTE_UNDO, on_lost_note_undone);
     } else if (found || r->call.guarded) { /* the row would be there if the branch had committed */
         ended(r, found && row_committed(a));
     } else {
@@ -137,21 +156,10 @@ static void on_row_read(struct databases_request *r, const struct conn_answer *a
     }
 }
 
-static void look_at_row(struct databases_request *r);
-
-static void on_lost_note_undone(struct databases_request *r, const struct conn_answer *a)
-{
-    if (a->class == CONN_DONE)
-        look_at_row(r);
-    else
-        task_fail(r, a);
-}
-
 /* The database has just rolled the branch back, so a row that says CONFIRMED is the note of a lost cluster. */
 static bool undo_lost_note(struct databases_request *r, const struct conn_answer *a)
 {
-    if (!r->call.acknowledged || r->call.guarded ||
-        strtol(rows_text(a->rows, 0, 0), NULL, 10) != ASSENT_GUARD_CONFIRMED)
+    if (!r->call.acknowledged || r->call.guarded || !is_note(a))
         return false;
     r->call.acknowledged = false;
     task_sql(r, DIALECT_NOTE_UNDO, on_lost_note_undone);
