@@ -26,7 +26,8 @@ struct sm_subject {
     struct assent_bytes xid;    /* as stored */
     struct assent_bytes branch; /* only this one counts; empty: all do */
     bool nested;                /* in the last subject that is not: it is decided together with that one */
-    bool restored;              /* it may have branches that the state lacks */
+    bool around;   /* with `nested`: it is only in the same tree, and counts if that one may have voted */
+    bool restored; /* it may have branches that the state lacks */
 };
 typedef void (*sm_subject_cb)(void *data, const struct sm_subject *subject);
 

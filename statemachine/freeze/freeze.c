@@ -462,11 +462,13 @@ void freeze_drop(struct apply *a, struct assent_bytes xid, uint64_t ticket)
         counts_less(a->txn, xid, removed);
 }
 
-void freeze_follow(struct apply *a, struct assent_bytes xid, enum txn_status from, enum txn_status to)
+void freeze_follow(struct apply *a, struct assent_bytes xid, enum txn_status from, enum txn_status to,
+                   bool keeps_locks)
 {
-    bool ended = (txn_ended(to) && !(PLANTED(FREEZE_KEPT) && to == TXN_ROLLED_BACK)) ||
+    bool ended = (txn_ended(to) && !keeps_locks && !(PLANTED(FREEZE_KEPT) && to == TXN_ROLLED_BACK)) ||
                  (PLANTED(FREEZE_LET_GO_EARLY) && from == TXN_ACTIVE);
-    const bool commits = to == TXN_COMMITTING; /* what row locks protect is in the databases for good */
+    /* What row locks protect is then in the databases for good. */
+    const bool commits = to == TXN_COMMITTING || (to == TXN_COMMITTED && keeps_locks);
     if (from == to || (!ended && !commits && from != TXN_ACTIVE && from != TXN_RUNNING))
         return;
     if (store_count(a->txn, STORE_FREEZES) == 0) /* most clusters freeze nothing */

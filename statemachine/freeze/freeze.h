@@ -149,7 +149,8 @@ bool release_find(struct store_txn *store, struct assent_bytes resource, const s
                   struct store_key *holder);
 
 /* A transaction changes its status: who leaves ACTIVE stops waiting, who commits releases its row
- * locks, who has ended releases everything. */
-void freeze_follow(struct apply *a, struct assent_bytes xid, enum txn_status from, enum txn_status to);
+ * locks, who has ended releases everything unless it `keeps_locks` (nest.h). */
+void freeze_follow(struct apply *a, struct assent_bytes xid, enum txn_status from, enum txn_status to,
+                   bool keeps_locks);
 
 #endif /* STATEMACHINE_FREEZE_H */

@@ -60,21 +60,45 @@ static bool needs_evidence(struct store_txn *store, struct assent_bytes xid, con
     return t->outbox || (t->restored && (has_databases || t->children > 0));
 }
 
-static void list_nested(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+static bool has_open_databases(const struct txn *t)
+{
+    return (t->mode == TXN_MODE_XA || t->mode == TXN_MODE_AT) && !is_decided(t);
+}
+
+static void list_nested(struct store_txn *store, struct assent_bytes xid, const struct txn *t, bool around,
                         sm_subject_cb cb, void *data)
 {
     uint32_t n;
     struct store_key *children = list_children(store, xid, t, &n);
     for (uint32_t i = 0; i < n; i++) {
-        const struct sm_subject subject = {.xid = key_bytes(&children[i]), .nested = true, .restored = true};
+        const struct sm_subject subject = {
+            .xid = key_bytes(&children[i]), .nested = true, .around = around, .restored = true};
         struct txn child;
         if (!txn_load(store, subject.xid, &child) || child.status == TXN_STOPPED)
             continue;
-        if ((child.mode == TXN_MODE_XA || child.mode == TXN_MODE_AT) && !is_decided(&child))
+        if (has_open_databases(&child))
             cb(data, &subject);
-        list_nested(store, subject.xid, &child, cb, data);
+        list_nested(store, subject.xid, &child, around, cb, data);
     }
     free(children);
+}
+
+/* The lost cluster may have got its vote, and have committed the outermost transaction. */
+static void list_around(struct store_txn *store, const struct txn *t, sm_subject_cb cb, void *data)
+{
+    struct txn top = *t;
+    struct store_key xid = {.size = 0};
+    while (nest_inside(store, &top)) {
+        key_init(&xid);
+        key_tail(&xid, top.parent);
+        (void)txn_load(store, key_bytes(&xid), &top);
+    }
+    if (xid.size == 0)
+        return;
+    if (has_open_databases(&top))
+        cb(data,
+           &(struct sm_subject){.xid = key_bytes(&xid), .nested = true, .around = true, .restored = true});
+    list_nested(store, key_bytes(&xid), &top, true, cb, data);
 }
 
 void decision_list_subjects(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
@@ -87,8 +111,11 @@ void decision_list_subjects(struct store_txn *store, struct assent_bytes xid, co
     if (one_branch)
         subject.branch = d->branch;
     cb(data, &subject);
-    if (subject.restored && !is_decided(t))
-        list_nested(store, xid, t, cb, data);
+    if (!subject.restored || is_decided(t))
+        return;
+    list_nested(store, xid, t, false, cb, data);
+    if (find_kind(t, d) == DECIDES_ROLLBACK)
+        list_around(store, t, cb, data);
 }
 
 static const struct codec_node *find_evidence(const struct decision *d, struct assent_bytes xid)
@@ -163,17 +190,37 @@ static void inherit_branch_outcomes(struct store_txn *store, struct assent_bytes
     }
 }
 
-/* IN_DOUBT has hidden the outcomes that rose from its children meanwhile. */
-static void inherit_outcomes(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+static bool has_services(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+{
+    struct branch_plan plan;
+    for (uint32_t i = 0; i < t->branches && branch_plan_load_head(store, xid, i, &plan); i++)
+        if (!database_has(&plan))
+            return true;
+    return false;
+}
+
+/* IN_DOUBT has hidden the outcomes that rose from its descendants meanwhile.  With `decides`, their services
+ * count like its own. */
+static void inherit_outcomes(struct apply *a, struct assent_bytes xid, const struct txn *t, bool decides,
                              struct decision_flag *flag)
 {
     uint32_t n;
-    struct store_key *children = list_children(store, xid, t, &n);
+    struct store_key *children = list_children(a->txn, xid, t, &n);
     for (uint32_t i = 0; i < n; i++) {
+        const struct assent_bytes child_xid = key_bytes(&children[i]), name = scoped_name(child_xid, NULL);
         struct txn child;
-        if (txn_load(store, key_bytes(&children[i]), &child) && child.outcome != TXN_OUTCOME_IN_DOUBT)
-            raise_flag(flag, child.outcome, "the outcome is that of the nested transaction ",
-                       scoped_name(key_bytes(&children[i]), NULL));
+        if (!txn_load(a->txn, child_xid, &child))
+            continue;
+        if (child.outcome != TXN_OUTCOME_IN_DOUBT)
+            raise_flag(flag, child.outcome, "the outcome is that of the nested transaction ", name);
+        if (a->level < LEVEL_WHOLE_TREES || child.status == TXN_STOPPED)
+            continue;
+        const bool follows =
+            decides && txn_stands(&child) != TXN_ROLLING_BACK && child.status != TXN_ROLLED_BACK;
+        if (follows && has_services(a->txn, child_xid, &child))
+            raise_flag(flag, TXN_OUTCOME_UNVERIFIED,
+                       "it was settled after a restore, and services cannot be asked: those of ", name);
+        inherit_outcomes(a, child_xid, &child, follows, flag);
     }
     free(children);
 }
@@ -182,13 +229,8 @@ static void inherit_outcomes(struct store_txn *store, struct assent_bytes xid, c
 static bool may_have_services(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
                               uint64_t found)
 {
-    struct branch_plan plan;
-    if (t->outbox)
-        return false;
-    for (uint32_t i = 0; i < t->branches && branch_plan_load_head(store, xid, i, &plan); i++)
-        if (!database_has(&plan))
-            return true;
-    return t->branches == 0 && t->children == 0 && found == 0 && !t->presumed;
+    return !t->outbox && (has_services(store, xid, t) ||
+                          (t->branches == 0 && t->children == 0 && found == 0 && !t->presumed));
 }
 
 int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t, const struct decision *d,
@@ -232,7 +274,7 @@ int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t
                    "an operator has stopped it inside the transaction ", scoped_name(t->parent, NULL));
     }
     if (t->outcome == TXN_OUTCOME_IN_DOUBT)
-        inherit_outcomes(a->txn, xid, t, flag);
+        inherit_outcomes(a, xid, t, kind != DECIDES_NOTHING && kind != DECIDES_STOP, flag);
     if (t->outcome == TXN_OUTCOME_IN_DOUBT && a->level >= LEVEL_SKIP_FLAGGED)
         inherit_branch_outcomes(a->txn, xid, t, flag);
     return ASSENT_OK;

@@ -8,8 +8,10 @@
 #include <stdlib.h>
 
 #include "common/planted.h"
+#include "statemachine/freeze/freeze.h"
 #include "statemachine/shared/usage.h"
 #include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/saga/saga.h"
 #include "statemachine/transactions/two_phase.h"
 
@@ -99,20 +101,25 @@ bool nest_kept(struct store_txn *store, const struct txn *t)
     return false;
 }
 
-bool nest_has_unfinished(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+bool nest_find_unfinished(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                          struct store_key *found)
 {
     uint32_t n;
-    bool found = false;
+    bool has_found = false;
     if (t->children == 0)
         return false;
     struct store_key *list = children_of(store, xid, t, &n);
-    for (uint32_t i = 0; i < n && !found; i++) {
+    for (uint32_t i = 0; i < n && !has_found; i++) {
         struct txn child;
-        found = txn_load(store, key_bytes(&list[i]), &child) &&
-                (!txn_ended(child.status) || nest_has_unfinished(store, key_bytes(&list[i]), &child));
+        if (!txn_load(store, key_bytes(&list[i]), &child))
+            continue;
+        if (!txn_ended(child.status) && found != NULL)
+            *found = list[i];
+        has_found =
+            !txn_ended(child.status) || nest_find_unfinished(store, key_bytes(&list[i]), &child, found);
     }
     free(list);
-    return found;
+    return has_found;
 }
 
 /* Is it decided for commit, and nobody around it can turn it back? */
@@ -144,6 +151,29 @@ static bool is_final(struct store_txn *store, const struct txn *t)
 bool nest_final(struct store_txn *store, const struct txn *t)
 {
     return txn_ended(t->status) && (t->status != TXN_COMMITTED || is_final(store, t));
+}
+
+static bool has_unfinished_step_owner(struct store_txn *store, const struct txn *t)
+{
+    struct txn up = *t;
+    struct store_key at;
+    while (up.steps && up.parent.size > 0) {
+        key_init(&at);
+        key_tail(&at, up.parent);
+        if (!txn_load(store, key_bytes(&at), &up))
+            return false;
+        if (up.steps && !txn_ended(up.status))
+            return true;
+    }
+    return false;
+}
+
+/* A saga that may still be turned back keeps none, because its siblings could wait for them. */
+bool nest_keeps_locks(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    return a->level >= LEVEL_WHOLE_TREES && (t->children > 0 || t->parent.size > 0) &&
+           t->status != TXN_STOPPED && nest_final(a->txn, t) && freeze_count_load(a->txn, xid).rows > 0 &&
+           (nest_find_unfinished(a->txn, xid, t, NULL) || has_unfinished_step_owner(a->txn, t));
 }
 
 static bool is_undecided(const struct txn *t)
@@ -374,6 +404,46 @@ static void raise_outcome(struct apply *a, struct assent_bytes xid, const struct
     txn_save(a, key_bytes(&at), &parent);
 }
 
+static void release_kept_locks(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    if (txn_ended(t->status) && !nest_keeps_locks(a, xid, t))
+        freeze_follow(a, xid, TXN_COMMITTING, t->status, false);
+}
+
+static void release_step_locks(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    uint32_t n;
+    if (!t->steps || t->children == 0)
+        return;
+    struct store_key *list = children_of(a->txn, xid, t, &n);
+    for (uint32_t i = 0; i < n; i++) {
+        struct txn child;
+        if (txn_load(a->txn, key_bytes(&list[i]), &child) && child.steps) {
+            release_kept_locks(a, key_bytes(&list[i]), &child);
+            release_step_locks(a, key_bytes(&list[i]), &child);
+        }
+    }
+    free(list);
+}
+
+/* The transaction has ended: go on with what its relatives have kept back for that. */
+static void resume_relatives(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    struct txn up;
+    struct store_key at;
+    release_step_locks(a, xid, t);
+    key_init(&at);
+    key_tail(&at, t->parent);
+    for (int depth = 0; at.size > 0 && depth <= NEST_DEPTH_MAX && txn_load(a->txn, key_bytes(&at), &up);
+         depth++) {
+        release_kept_locks(a, key_bytes(&at), &up);
+        if (phase_two_resume_confirms(a, key_bytes(&at), &up))
+            txn_save(a, key_bytes(&at), &up);
+        key_init(&at);
+        key_tail(&at, up.parent);
+    }
+}
+
 void nest_settle(struct apply *a)
 {
     struct nest_queue *q = a->nest;
@@ -385,6 +455,8 @@ void nest_settle(struct apply *a)
         raise_outcome(a, key_bytes(&xid), &t);
         account(a, key_bytes(&xid), &t);
         roll_back_step_owner(a, key_bytes(&xid), &t);
+        if (a->level >= LEVEL_WHOLE_TREES && txn_ended(t.status))
+            resume_relatives(a, key_bytes(&xid), &t);
         if (t.children == 0)
             continue;
         if (t.status == TXN_ROLLING_BACK && t.waits)

@@ -20,14 +20,15 @@
  *             ROLLED_BACK or STOPPED, so the leaves are undone first, level by level.  Only its
  *             prepared branches are rolled back at once
  *   decided   when nobody around it can turn it back any more, its waiting children become
- *             COMMITTING, and so on down
+ *             COMMITTING, and so on down.  Its status does not wait for their ends, but its locks and
+ *             the confirms of its steps do
  *   stopped   by an operator: its children are left alone.  One that waits for it may from then on
  *             be committed or rolled back by itself
  *
  * No deadlock is possible.  A child that waits (PREPARING) waits only for its parent's
  * decision, and a parent never waits for a child that waits: going forward it waits for
  * undecided children alone, which wait for nobody above them; going back nobody waits upward at
- * all.  The parent must exist before its child begins and never changes, so the graph of who
+ * all, and what waits after the decision waits only for calls.  The parent must exist before its child begins and never changes, so the graph of who
  * waits for whom is a tree walked in one direction at a time.
  *
  * Freezes are another graph; freeze_wait.c searches both together, so a child that would wait
@@ -41,6 +42,8 @@
 
 #include "statemachine/transactions/txn.h"
 
+/* Locks, confirms, the retention and an operator's settlement take all descendants into account. */
+#define LEVEL_WHOLE_TREES 20
 /* Levels below the outermost transaction: what one walk upward reads. */
 #define NEST_DEPTH_MAX 16
 /* Transactions nested in one, at any depth: what one decision may move. */
@@ -75,8 +78,11 @@ bool nest_final(struct store_txn *store, const struct txn *t);
 /* Has a transaction around it not ended?  Then its rows stay, to be turned back or
  * looked at. */
 bool nest_kept(struct store_txn *store, const struct txn *t);
-/* Has a transaction inside it, at any depth, not ended? */
-bool nest_has_unfinished(struct store_txn *store, struct assent_bytes xid, const struct txn *t);
+/* Has a transaction inside it, at any depth, not ended?  `found` gets the xid of one, and may be NULL. */
+bool nest_find_unfinished(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                          struct store_key *found);
+/* Has it ended, although work that its locks protect has not: that of descendants, or its steps at their owner? */
+bool nest_keeps_locks(struct apply *a, struct assent_bytes xid, const struct txn *t);
 /* The transaction is removed: so are the rows that name its children, and the one that
  * names it. */
 void nest_forget(struct apply *a, struct assent_bytes xid, const struct txn *t);

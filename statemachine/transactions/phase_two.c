@@ -9,7 +9,7 @@
  *                       reverse to roll back.  The cursor is behind the last branch when none is left
  *                       that others could wait for
  *   declared steps      are cancelled as in reverse, and may be confirmed as in forward, beside the other
- *                       branches (step.h)
+ *                       branches (step.h).  Their confirms follow the prepared branches and the descendants
  *
  * A branch with nothing to call counts as done from the decision on.  A decision writes work
  * and no branch rows: until its first report a branch's progress follows from the head
@@ -17,6 +17,7 @@
 #include "statemachine/transactions/phase_two.h"
 #include "common/mark.h"
 #include "statemachine/transactions/database.h"
+#include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/seata.h"
 #include "statemachine/transactions/step.h"
 #include "statemachine/transactions/work.h"
@@ -131,6 +132,43 @@ void phase_two_await_children(struct apply *a, struct assent_bytes xid, struct t
         t->releases = all_put(a, xid, t, SM_OP_CANCEL, a->now_us, SELECT_RELEASED) > 0;
 }
 
+static bool has_confirmed_step(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+{
+    struct branch_plan plan;
+    for (uint32_t i = 0; t->steps && i < t->branches; i++)
+        if (branch_plan_load_head(store, xid, i, &plan) && plan.is_step && plan.url[SM_OP_CONFIRM].size > 0)
+            return true;
+    return false;
+}
+
+bool phase_two_hold_confirms(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    if (a->level < LEVEL_WHOLE_TREES || t->status != TXN_COMMITTING || t->order != TXN_PARALLEL ||
+        !has_confirmed_step(a->txn, xid, t))
+        return false;
+    t->releases = true;
+    const uint32_t released = all_put(a, xid, t, SM_OP_CONFIRM, a->now_us, SELECT_RELEASED);
+    t->releases = released > 0;
+    t->waits = t->releases || nest_find_unfinished(a->txn, xid, t, NULL);
+    t->cursor = t->waits ? t->pending - released : t->cursor;
+    return t->waits;
+}
+
+bool phase_two_holds_confirms(const struct txn *t)
+{
+    return t->status == TXN_COMMITTING && t->steps && t->waits;
+}
+
+bool phase_two_resume_confirms(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    if (!phase_two_holds_confirms(t) || t->pending > t->cursor || nest_find_unfinished(a->txn, xid, t, NULL))
+        return false;
+    t->waits = false;
+    t->cursor = 0;
+    phase_two_begin(a, xid, t);
+    return true;
+}
+
 void phase_two_begin(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
     enum sm_op op = phase_two_op(t);
@@ -150,7 +188,8 @@ void phase_two_done(struct apply *a, struct assent_bytes xid, struct txn *t, uin
 {
     enum sm_op op = phase_two_op(t);
     txn_call_succeeded(a, xid, t);
-    if (!txn_in_order(t) || t->pending == 0 || t->waits || ordinal != t->cursor)
+    if (phase_two_resume_confirms(a, xid, t) || !txn_in_order(t) || t->pending == 0 || t->waits ||
+        ordinal != t->cursor)
         return;
     turn_put(a, xid, t, op, goes_up(t) ? ordinal + 1 : ordinal - 1, a->now_us);
 }

@@ -10,7 +10,7 @@ enum sm_op phase_two_op(const struct txn *t);
 /* When the first calls are due: at the decision; of a delayed message not before its time, and of branches
  * that the application commits itself when it had time to do so. */
 int64_t phase_two_due_us(const struct txn *t);
-/* Is the branch rolled back without waiting for the transaction's children?  A prepared one is: no child can
+/* Is the branch called while the others wait, as for the transaction's children?  A prepared one is: no child can
  * have seen its work, and its locks would last for as long as any of their services is down. */
 bool phase_two_is_released(const struct txn *t, const struct branch_plan *plan);
 /* Is the branch called at once, beside those that wait for each other?  That holds for the released ones, for
@@ -19,6 +19,13 @@ bool phase_two_is_released(const struct txn *t, const struct branch_plan *plan);
 bool phase_two_aside(const struct txn *t, const struct branch_plan *plan);
 /* It is decided for rollback and has children: make only the released branches due.  Does not save. */
 void phase_two_await_children(struct apply *a, struct assent_bytes xid, struct txn *t);
+/* It is decided.  If it confirms steps, which may read what its prepared branches and its descendants have
+ * written, make only the released branches due.  False: nothing has changed.  Does not save. */
+bool phase_two_hold_confirms(struct apply *a, struct assent_bytes xid, struct txn *t);
+/* Whether it is in that state.  The cursor then counts the calls that are held. */
+bool phase_two_holds_confirms(const struct txn *t);
+/* Make them due if all that they wait for has ended.  False: nothing has changed.  Does not save. */
+bool phase_two_resume_confirms(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* Make what is to be called for the decision due; something is pending.  Moves the cursor; does
  * not save. */
 void phase_two_begin(struct apply *a, struct assent_bytes xid, struct txn *t);

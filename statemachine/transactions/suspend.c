@@ -244,6 +244,8 @@ static void go_on(struct apply *a, struct assent_bytes xid, struct txn *t, uint3
         branch_done_next(a, xid, t, skipped, skipped_op);
     else if (t->mode == TXN_MODE_SAGA && t->status == TXN_RUNNING)
         saga_settle(a, xid, t); /* the last step was acknowledged meanwhile */
+    else if (phase_two_holds_confirms(t))
+        (void)phase_two_resume_confirms(a, xid, t); /* its descendants may have ended meanwhile */
     else
         (void)ordering_start(a, xid, t);
     txn_save(a, xid, t);

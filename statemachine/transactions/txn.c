@@ -145,7 +145,7 @@ void txn_save(struct apply *a, struct assent_bytes xid, struct txn *t)
         move_log_change(a, xid);
     const bool worse = a->level >= LEVEL_OUTCOMES_STAY && t->outcome > t->stored_outcome;
     t->stored_outcome = t->outcome;
-    freeze_follow(a, xid, t->stored, t->status);
+    freeze_follow(a, xid, t->stored, t->status, nest_keeps_locks(a, xid, t));
     if (t->stored != t->status || (worse && t->outcome != TXN_OUTCOME_IN_DOUBT))
         nest_moved(a, xid, t);
     if (t->stored != t->status) {
@@ -266,10 +266,10 @@ void txn_decide(struct apply *a, struct assent_bytes xid, struct txn *t, enum tx
         phase_two_await_children(a, xid, t);
     else if (t->pending > 0 && ordering_is_behind(a->txn, xid, t))
         t->waits = true;
-    else if (t->pending > 0)
-        phase_two_begin(a, xid, t);
-    else
+    else if (t->pending == 0)
         txn_finish(a, xid, t);
+    else if (!phase_two_hold_confirms(a, xid, t))
+        phase_two_begin(a, xid, t);
 }
 
 void txn_turn(struct apply *a, struct txn *t, enum txn_status to)
@@ -568,7 +568,9 @@ void txn_retention(struct apply *a, struct assent_bytes id)
         timer_set_removal(a, due_us, TIMER_RETENTION, key_bytes(&xid));
         return;
     }
-    if (nest_kept(a->txn, &t) || (a->level >= LEVEL_OUTCOMES_STAY && t.outcome != TXN_OUTCOME_NONE)) {
+    if (nest_kept(a->txn, &t) || (a->level >= LEVEL_OUTCOMES_STAY && t.outcome != TXN_OUTCOME_NONE) ||
+        (a->level >= LEVEL_WHOLE_TREES && t.status != TXN_STOPPED &&
+         nest_find_unfinished(a->txn, key_bytes(&xid), &t, NULL))) {
         timer_set_removal(a, a->now_us + kept_us, TIMER_RETENTION, key_bytes(&xid));
         return;
     }
@@ -598,5 +600,12 @@ int query_txn_status(struct apply *a)
         return txn_not_found(a, xid);
     if (PLANTED(STATUS_BEHIND) && t.status == TXN_COMMITTED)
         t.status = TXN_COMMITTING;
-    return txn_answer(a, xid, &t);
+    struct store_key nested;
+    if (t.status != TXN_COMMITTED || !nest_final(a->txn, &t) ||
+        !nest_find_unfinished(a->txn, xid, &t, &nested))
+        return txn_answer(a, xid, &t);
+    codec_map(a->out, answer_pairs(a, xid, &t) + 1);
+    write_answer(a, xid, &t);
+    codec_pair_text(a->out, "unfinishedNested", scoped_name(key_bytes(&nested), NULL));
+    return ASSENT_OK;
 }

@@ -114,6 +114,23 @@ def a_skipped_branch_is_compared_with_its_database(cluster: Cluster, pg: Postgre
         assert response["data"].get("outcome") == outcome, response
 
 
+def stage_late_vote(cluster: Cluster, pg: Postgres, xid: str, verb: str) -> None:
+    """The backup has neither the child's vote nor the parent's decision."""
+    debit = begin_transfer(cluster, pg, xid)
+    begin_transfer(cluster, pg, f"{xid}-child", parent=xid)
+    if verb:
+        pg.execute(f"{verb} prepared '{debit}'")
+
+
+def a_child_is_compared_with_its_parent(cluster: Cluster) -> None:
+    status, response = act(cluster, "late-commit-child", ROLLBACK)
+    assert status == 409 and "debit at bank is COMMITTED" in response["error"]["message"], response
+    for xid, action in [("late-commit-child", COMMIT), ("late-commit", COMMIT), ("late-rollback-child", ROLLBACK),
+                        ("late--child", ROLLBACK)]:
+        status, response = act(cluster, xid, action)
+        assert status == 200 and "outcome" not in response["data"], (xid, response)
+
+
 def back_all(cluster: Cluster) -> tuple[int, int]:
     """Returns how many transactions were acted on, and how many refused."""
     acted = refused = 0
@@ -151,6 +168,8 @@ def main() -> None:
             check_rows(cluster, "live", LIVE)
             a_stopped_child_flags_its_parent(cluster)
             a_skipped_branch_is_compared_with_its_database(cluster, pg)
+            for verb in "commit", "rollback", "":
+                stage_late_vote(cluster, pg, f"late-{verb}", verb)
             for i, (happened, _, _) in enumerate(RESTORED):
                 stage(cluster, pg, f"lost{i}", happened)
             backup = str(pg.folder / "backup")
@@ -160,6 +179,7 @@ def main() -> None:
             until(lambda: show(cluster, f"lost{len(RESTORED) - 1}")["outcome"] == "IN_DOUBT", "all are in doubt")
             assert cluster.call("GET", f"/transaction/{sent}/evidence", None, "shop")["suggestion"] == "COMMIT"
             check_rows(cluster, "lost", RESTORED)
+            a_child_is_compared_with_its_parent(cluster)
 
 
 if __name__ == "__main__":

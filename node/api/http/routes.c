@@ -83,7 +83,7 @@
         WORD("mode", WORDS_MODE), UINT("branchCount"), UINT("pendingCount"), UINT("nestedCount"),            \
         TEXT("reason"), TIME("createdUs"), TIME("deadlineUs"), TIME("decidedUs"), TIME("finishedUs"),        \
         MAYBE(TEXT, "incarnation"), MAYBE(MEMBERS, "results"), MAYBE(UINT, "resultsOmitted"),                \
-        MAYBE(TEXT, "orderingKey"), MAYBE(TEXT, "waitsFor"),                                                 \
+        MAYBE(TEXT, "orderingKey"), MAYBE(TEXT, "waitsFor"), MAYBE(TEXT, "unfinishedNested"),                \
     {                                                                                                        \
         "outcome", ANSWER_TEXT, ANSWER_MAYBE, WORDS_OUTCOME                                                  \
     }
@@ -154,7 +154,8 @@ SHAPE(listed, "TransactionListed", HEAD, ARCHIVED);
 SHAPE(transactions, "TransactionPage", LIST("transactions", listed), NEXT, ARCHIVE_MISSING);
 SHAPE(tree_node, "TreeNode", TEXT("xid"), TEXT("parent"), UINT("depth"), WORD("status", WORDS_STATUS),
       WORD("mode", WORDS_MODE), TEXT("businessType"), TEXT("businessKey"), TEXT("reason"),
-      UINT("branchCount"), UINT("pendingCount"), UINT("nestedCount"), TIME("createdUs"), TIME("finishedUs"));
+      UINT("branchCount"), UINT("pendingCount"), UINT("nestedCount"), TIME("createdUs"), TIME("finishedUs"),
+      {"outcome", ANSWER_TEXT, ANSWER_MAYBE, WORDS_OUTCOME});
 SHAPE(tree, "TransactionTree", TEXT("xid"), TEXT("root"), UINT("omitted"), LIST("nodes", tree_node), ARCHIVED,
       ARCHIVE_MISSING);
 SHAPE(count, "TransactionCount", WORD("mode", WORDS_MODE), WORD("status", WORDS_STATUS), UINT("count"));

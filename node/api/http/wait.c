@@ -3,7 +3,8 @@
  *
  * The happy path: the command's answer is kept, a watch on the node's events is set, and the
  * status is asked for; from then on every event that may be the end is a reason to ask again.
- * The watch is set before the first question, so nothing falls between.  The failures: the
+ * The watch is set before the first question, so nothing falls between.  After a commit it moves to each
+ * nested transaction that has not ended.  The failures: the
  * command is refused (answered at once), the status cannot be read (the last answer that was is
  * given), the request's own time runs out (the same, before it does). */
 #include "node/api/http/wait.h"
@@ -26,6 +27,8 @@ struct waiting {
     uint32_t results;
     size_t ns_size;
     uint8_t ns[NAMESPACE_BYTES_MAX];
+    size_t watched_size;
+    uint8_t watched[ASSENT_XID_BYTES_MAX];
     size_t query_size;
     uint8_t query[2 * STORED_XID_BYTES_MAX + 64];
 };
@@ -75,6 +78,26 @@ static void make_query(struct waiting *w, struct assent_bytes xid)
     codec_writer_close(&out);
 }
 
+/* Only a query tells, because they follow their parent after its command has its result. */
+static bool may_have_unfinished_nested(const struct codec_node *data)
+{
+    return codec_as_uint(codec_get(data, "nestedCount")) > 0 &&
+           bytes_equal(codec_as_bytes(codec_get(data, "status")), bytes_of("COMMITTED"));
+}
+
+static enum request_next watch_transaction(struct request *r, struct assent_bytes xid)
+{
+    struct waiting *w = r->door;
+    assert(xid.size <= sizeof w->watched);
+    memcpy(w->watched, xid.base, xid.size);
+    w->watched_size = xid.size;
+    w->watch.data = r;
+    event_watch_stop(&r->node->watches, &w->watch);
+    event_watch_start(&r->node->watches, &w->watch, (struct assent_bytes){w->ns, w->ns_size}, xid,
+                      request_seen);
+    return look(r);
+}
+
 static enum request_next ended(struct request *r, int code, const struct codec_node *data,
                                struct assent_bytes detail)
 {
@@ -86,9 +109,11 @@ static enum request_next ended(struct request *r, int code, const struct codec_n
     }
     if (data == NULL && w->done)
         return look(r); /* something was seen, or time is over */
-    struct assent_bytes xid = codec_as_bytes(codec_get(data, "xid"));
+    const struct assent_bytes xid = codec_as_bytes(codec_get(data, "xid"));
+    const struct assent_bytes nested = codec_as_bytes(codec_get(data, "unfinishedNested"));
+    const bool awaits_nested = w->done ? nested.size > 0 : may_have_unfinished_nested(data);
     const bool is_last =
-        is_end(data) || xid.size == 0 || xid.size > ASSENT_XID_BYTES_MAX ||
+        (is_end(data) && !awaits_nested) || xid.size == 0 || xid.size > ASSENT_XID_BYTES_MAX ||
         (w->done && (uv_now(r->node->loop) >= w->until_ms || r->node->state != NODE_RUNNING));
     /* The status that directly follows the command's result rarely differs from it. */
     if (++w->results != 2 || is_last)
@@ -98,11 +123,10 @@ static enum request_next ended(struct request *r, int code, const struct codec_n
     if (!w->done) {
         w->done = true;
         make_query(w, xid);
-        w->watch.data = r;
-        event_watch_start(&r->node->watches, &w->watch, (struct assent_bytes){w->ns, w->ns_size}, xid,
-                          request_seen);
-        return look(r);
+        return watch_transaction(r, xid);
     }
+    if (awaits_nested && !bytes_equal(nested, (struct assent_bytes){w->watched, w->watched_size}))
+        return watch_transaction(r, nested);
     if (w->watch.seen != EVENT_SEEN_NOTHING)
         return look(r);
     r->watch_until_ms = w->until_ms;

@@ -15,7 +15,7 @@
 struct subject {
     uint8_t xid[STORED_XID_BYTES_MAX];
     size_t xid_size;
-    bool nested, restored;
+    bool nested, around, restored;
 };
 
 struct decision_check {
@@ -64,8 +64,10 @@ static void add_subject(void *data, const struct sm_subject *subject)
         check->subjects = more;
     }
     struct subject *added = &check->subjects[check->n++];
-    *added = (struct subject){
-        .xid_size = subject->xid.size, .nested = subject->nested, .restored = subject->restored};
+    *added = (struct subject){.xid_size = subject->xid.size,
+                              .nested = subject->nested,
+                              .around = subject->around,
+                              .restored = subject->restored};
     memcpy(added->xid, subject->xid.base, subject->xid.size);
     check->branch = subject->branch;
 }
@@ -112,8 +114,11 @@ static int advance_check(struct decision_check *check)
         const struct subject *s = &check->subjects[check->next];
         if (!s->nested && check->next > 0 && uv_now(check->node->loop) >= check->begun_ms + PAGE_MS)
             break;
-        const struct sm_subject subject = {
-            .xid = get_xid(s), .branch = check->branch, .nested = s->nested, .restored = s->restored};
+        const struct sm_subject subject = {.xid = get_xid(s),
+                                           .branch = check->branch,
+                                           .nested = s->nested,
+                                           .around = s->around,
+                                           .restored = s->restored};
         check->call = (struct resource_call){.data = check};
         check->starting = check->waiting = true;
         evidence_summarize(&check->call, check->node, &subject, check->begun_ms + EVIDENCE_TOTAL_MS,

@@ -42,7 +42,7 @@ struct evidence {
     int64_t created_us; /* 0: the archive is not to be asked, or has been */
     bool searches, more, asks_sender;
     struct evidence_summary *summary;            /* NULL: it is for the operator to read */
-    bool nested;                                 /* in the transaction of the summary */
+    bool nested, around;                         /* as in struct sm_subject */
     char only_branch[ASSENT_NAME_BYTES_MAX + 1]; /* empty: all */
     uint64_t until_ms;                           /* loop time */
     uint32_t ordinal;                            /* of the next registered branch */
@@ -394,10 +394,19 @@ static void add_to_summary(struct evidence_summary *s, uint32_t found, const cha
     s->found |= found;
 }
 
-/* A nested transaction may roll back alone, so its rollback says nothing about the one around it. */
+/* A nested transaction may roll back alone, so its rollback says nothing about the one around it.  The commit of
+ * that one includes it only if it has voted, for which all its branches must be prepared. */
+static uint32_t list_ignored_findings(const struct evidence *e)
+{
+    const uint32_t undone = SM_FOUND_ROLLED_BACK | SM_FOUND_LOST_ROLLBACK | SM_FOUND_ABSENT;
+    if (e->around && (e->summary->found & (undone | SM_FOUND_PREPARED)) != SM_FOUND_PREPARED)
+        return UINT32_MAX;
+    return e->nested ? undone : 0;
+}
+
 static void summarize(const struct evidence *e)
 {
-    const uint32_t ignored = e->nested ? SM_FOUND_ROLLED_BACK | SM_FOUND_LOST_ROLLBACK | SM_FOUND_ABSENT : 0;
+    const uint32_t ignored = list_ignored_findings(e);
     char text[ASSENT_NAME_BYTES_MAX + RESOURCE_NAME_BYTES_MAX + 64];
     for (const struct finding *f = e->findings; f < e->findings + e->n; f++) {
         const bool lost_rollback = f->evidence == DATABASES_ROLLED_BACK && !f->registered;
@@ -413,7 +422,7 @@ static void summarize(const struct evidence *e)
         add_to_summary(e->summary, found & ~ignored, text);
     }
     if (e->more)
-        add_to_summary(e->summary, SM_FOUND_UNREADABLE, "not all branches could be read");
+        add_to_summary(e->summary, SM_FOUND_UNREADABLE & ~ignored, "not all branches could be read");
 }
 
 static void write_result(struct codec_writer *w, const struct evidence *e)
@@ -540,6 +549,7 @@ void evidence_summarize(struct resource_call *call, struct node *node, const str
         return;
     e->summary = summary;
     e->nested = subject->nested;
+    e->around = subject->around;
     e->created_us = 0;
     e->asks_sender = true;
     e->searches = e->searches && subject->restored;

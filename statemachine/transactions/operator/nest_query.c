@@ -15,7 +15,7 @@ struct tree_node {
 static void write_node(const struct apply *a, struct codec_writer *out, const struct tree_node *node,
                        const struct txn *t)
 {
-    codec_map(out, 13);
+    codec_map(out, 13u + (t->outcome != TXN_OUTCOME_NONE));
     codec_pair_text(out, "xid", scoped_name(key_bytes(&node->xid), NULL));
     codec_pair_text(out, "parent", scoped_name(t->parent, NULL));
     codec_pair_uint(out, "depth", node->depth);
@@ -29,6 +29,8 @@ static void write_node(const struct apply *a, struct codec_writer *out, const st
     codec_pair_uint(out, "nestedCount", t->children);
     wall_pair(a->wall, out, "createdUs", t->created_us);
     wall_pair(a->wall, out, "finishedUs", t->finished_us);
+    if (t->outcome != TXN_OUTCOME_NONE)
+        codec_pair_cstr(out, "outcome", txn_outcome_name(t->outcome));
 }
 
 /* Parents before children, children in order of xid.  `stack` has room for all of them; its

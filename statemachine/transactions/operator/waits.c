@@ -8,6 +8,7 @@
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/message/ordering.h"
 #include "statemachine/transactions/nest.h"
+#include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/work.h"
 
 #define FREE_ROWS 8u /* of each transaction, beyond the budget */
@@ -93,6 +94,9 @@ static void find_children(struct search *s)
 {
     const struct txn *t = &s->t;
     struct txn child;
+    struct store_key unfinished;
+    if (phase_two_holds_confirms(t) && nest_find_unfinished(s->store, s->xid, t, &unfinished))
+        add_wait(s, (struct sm_wait){.reason = SM_WAIT_CHILD, .blocker = key_bytes(&unfinished)});
     if (t->open_children == 0 || (t->status == TXN_RUNNING && t->pending > 0))
         return;
     struct store_key *xids = malloc(t->children * sizeof *xids);

@@ -565,6 +565,24 @@ static void a_parent_in_doubt_keeps_the_outcome_of_a_stopped_child(void **state)
     expect(h, "p", "COMMITTED", "HEURISTIC");
 }
 
+static void a_settled_root_answers_for_all_descendants(void **state)
+{
+    struct sm_harness *h = *state;
+    name_cluster(h, 20, 1);
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'p'}");
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'p-middle','parent':'p'}");
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'p-leaf','parent':'p-middle'}");
+    ok(h, COMMAND_TXN_ROLLBACK, "{'xid':'p-leaf','outcome':'HEURISTIC','reason':'a write has stayed'}");
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'q'}");
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'q-child','parent':'q'," BRANCHES "}");
+    ok(h, COMMAND_TXN_COMMIT, "{'xid':'q-child'}");
+    restore(h);
+    ok(h, COMMAND_TXN_ACT, "{'xid':'p','act':'settle','decision':'rollback'," WHO "}");
+    expect(h, "p", "ROLLED_BACK", "HEURISTIC");
+    ok(h, COMMAND_TXN_ACT, "{'xid':'q','act':'settle','decision':'rollback'," WHO "}");
+    expect(h, "q", "ROLLING_BACK", "UNVERIFIED");
+}
+
 static void a_skipped_service_leaves_an_outcome_from_level_16(void **state)
 {
     struct sm_harness *h = *state;
@@ -636,6 +654,7 @@ int main(void)
         TEST(guard_rows_are_needed_as_far_back_as_the_oldest_transaction),
         TEST(a_bulk_action_passes_over_nothing_that_lacks_evidence),
         TEST(a_parent_in_doubt_keeps_the_outcome_of_a_stopped_child),
+        TEST(a_settled_root_answers_for_all_descendants),
         TEST_LEVEL(no_operator_rolls_a_workflow_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

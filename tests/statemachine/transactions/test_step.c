@@ -126,6 +126,59 @@ static void the_tries_of_different_services_are_confirmed_at_once(void **state)
     assert_string_equal(due(h), "p/t1:confirm p/t2:confirm");
 }
 
+static void confirms_wait_for_prepared_branches_and_descendants(void **state)
+{
+    struct sm_harness *h = *state;
+    reach_level(h, 20);
+    begun(h, "p", "", PREPARED);
+    begun(h, "q", "p", "");
+    begun(h, "r", "q", PREPARED);
+    add_try(h, "p", "t1", "p");
+    add_try(h, "r", "t2", "other");
+    assert_int_equal(commit(h, "r"), ASSENT_OK);
+    assert_int_equal(commit(h, "q"), ASSENT_OK);
+    assert_int_equal(commit(h, "p"), ASSENT_OK);
+    assert_string_equal(due(h), "p/db:confirm r/db:confirm");
+    assert_int_equal(act(h, "p", "pause"), ASSENT_OK);
+    assert_int_equal(act(h, "p", "resume"), ASSENT_OK);
+    sm_reincarnate(h);
+    assert_string_equal(due(h), "p/db:confirm r/db:confirm");
+    report(h, "p", "db", CONFIRM, SUCCESS);
+    assert_string_equal(due(h), "r/db:confirm");
+    report(h, "r", "db", CONFIRM, SUCCESS);
+    assert_string_equal(due(h), "p/t1:confirm p/t2:confirm");
+    report(h, "p", "t2", CONFIRM, SUCCESS);
+    report(h, "p", "t1", CONFIRM, SUCCESS);
+    stands(h, "p", "COMMITTED");
+}
+
+static void held_confirms_follow_a_pause_or_a_skip_in_their_order(void **state)
+{
+    struct sm_harness *h = *state;
+    reach_level(h, 20);
+    begun(h, "p", "", "");
+    begun(h, "q", "p", PREPARED);
+    add_try(h, "p", "t1", "p");
+    assert_int_equal(commit(h, "q"), ASSENT_OK);
+    assert_int_equal(commit(h, "p"), ASSENT_OK);
+    assert_int_equal(act(h, "p", "pause"), ASSENT_OK);
+    report(h, "q", "db", CONFIRM, SUCCESS);
+    assert_string_equal(due(h), "");
+    assert_int_equal(act(h, "p", "resume"), ASSENT_OK);
+    assert_string_equal(due(h), "p/t1:confirm");
+    report(h, "p", "t1", CONFIRM, SUCCESS);
+
+    begun(h, "r", "", PREPARED);
+    add_try(h, "r", "t2", "p");
+    add_try(h, "r", "t1", "p");
+    assert_int_equal(commit(h, "r"), ASSENT_OK);
+    ok(h, COMMAND_TXN_ACT, "{'xid':'r','act':'skip','branch':'db','by':'ann','reason':'test'}");
+    assert_string_equal(due(h), "r/t2:confirm");
+    report(h, "r", "t2", CONFIRM, SUCCESS);
+    report(h, "r", "t1", CONFIRM, SUCCESS);
+    stands(h, "r", "COMMITTED");
+}
+
 static void a_child_with_steps_does_not_roll_back_alone(void **state)
 {
     struct sm_harness *h = *state;
@@ -297,6 +350,8 @@ int main(void)
         T(below_level_19_a_commit_confirms_the_tries_at_once),
         T(the_tries_of_one_service_are_confirmed_in_order),
         T(the_tries_of_different_services_are_confirmed_at_once),
+        T(confirms_wait_for_prepared_branches_and_descendants),
+        T(held_confirms_follow_a_pause_or_a_skip_in_their_order),
         T(a_child_with_steps_does_not_roll_back_alone),
         T(a_saga_leaves_the_steps_to_its_child),
         T(a_registration_is_refused_with_its_cause),

@@ -59,6 +59,42 @@ static void it_comes_when_the_patience_is_over(void **state)
     reply_free(&r);
 }
 
+static struct reply post_transaction(const char *verb, const char *body)
+{
+    char uri[128];
+    snprintf(uri, sizeof uri, "/api/v1/transaction/%s", verb);
+    return http_call(&h, 0, "POST", uri, NULL, body);
+}
+
+static void a_commit_waits_for_nested_transactions(void **state)
+{
+    static const char *const paths[] = {"hold", "later"};
+    struct client c;
+    struct reply r;
+    char body[256];
+    (void)state;
+    reply_expect(post_transaction("begin", "{\"xid\":\"p\"}"), 200, NULL);
+    for (int i = 0; i < 2; i++) {
+        snprintf(body, sizeof body,
+                 "{\"xid\":\"c%d\",\"parent\":\"p\",\"retryBaseMs\":1,\"branches\":[{\"branch\":\"b\","
+                 "\"confirmUrl\":\"http://127.0.0.1:%u/%s\"}]}",
+                 i, p.port, paths[i]);
+        reply_expect(post_transaction("begin", body), 200, NULL);
+        snprintf(body, sizeof body, "{\"xid\":\"c%d\"}", i);
+        reply_expect(post_transaction("commit", body), 200, "PREPARING");
+    }
+    reply_expect(post_transaction("commit?waitMs=50", "{\"xid\":\"p\"}"), 200, "\"unfinishedNested\":\"c0\"");
+    harness_until(&h, p.held > 0);
+    client_open(&c, &h, 0, false);
+    client_ask(&c, "POST", "/api/v1/transaction/commit?waitMs=9000", NULL, "{\"xid\":\"p\"}");
+    harness_until(&h, h.node[0].watches.n > 0);
+    participant_release(&p);
+    client_wait(&c, &r);
+    assert_null(strstr(r.body, "unfinishedNested"));
+    reply_expect(r, 200, "\"status\":\"COMMITTED\"");
+    client_close(&c);
+}
+
 static void what_has_ended_is_answered_at_once_and_refusals_too(void **state)
 {
     (void)state;
@@ -127,6 +163,7 @@ int main(void)
     static const struct CMUnitTest tests[] = {
         nodes_test(the_answer_comes_with_the_end),
         nodes_test(it_comes_when_the_patience_is_over),
+        nodes_test(a_commit_waits_for_nested_transactions),
         nodes_test(what_has_ended_is_answered_at_once_and_refusals_too),
         nodes_test(it_belongs_to_commands_of_transactions),
         nodes_test(a_lost_leader_does_not_lose_the_answer),

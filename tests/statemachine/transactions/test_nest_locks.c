@@ -1,0 +1,150 @@
+/* Locks and rows that outlast the end of their transaction, because a relative has not ended. */
+#include <stdio.h>
+#include <string.h>
+
+#include "trees.h"
+
+static void reach_level(struct sm_harness *h, unsigned level)
+{
+    char args[128];
+    snprintf(args, sizeof args, "{'level':%u,'draw':258,'cluster':5,'incarnation':1,'wallUs':1}", level);
+    ok(h, COMMAND_FEATURE_LEVEL, args);
+}
+
+/* Gives the status of that request.  A repeated one changes nothing. */
+static const char *request_lock(struct sm_harness *h, const char *xid)
+{
+    char args[128];
+    snprintf(args, sizeof args, "{'xid':'%s','resource':'k','mode':'exclusive','waitMs':600000}", xid);
+    ok(h, COMMAND_FREEZE, args);
+    return sm_text(h, "status");
+}
+
+/* `holder` has the lock, and "next" waits for it. */
+static void queue_behind(struct sm_harness *h, const char *holder)
+{
+    assert_string_equal(request_lock(h, holder), "GRANTED");
+    begun(h, "next", "", "");
+    assert_string_equal(request_lock(h, "next"), "WAITING");
+}
+
+static void commit_three_levels(struct sm_harness *h)
+{
+    begun(h, "p", "", "");
+    begun(h, "q", "p", "");
+    begun(h, "r", "q", BRANCH);
+    queue_behind(h, "p");
+    assert_int_equal(commit(h, "r"), ASSENT_OK);
+    assert_int_equal(commit(h, "q"), ASSENT_OK);
+    assert_int_equal(commit(h, "p"), ASSENT_OK);
+    stands(h, "p", "COMMITTED");
+}
+
+static void a_lock_lasts_until_the_descendants_have_committed(void **state)
+{
+    struct sm_harness *h = *state;
+    reach_level(h, 20);
+    commit_three_levels(h);
+    assert_string_equal(sm_text(h, "unfinishedNested"), "r");
+    sm_reincarnate(h);
+    assert_string_equal(request_lock(h, "next"), "WAITING");
+    report(h, "r", "b", CONFIRM, SUCCESS);
+    assert_string_equal(request_lock(h, "next"), "GRANTED");
+    stands(h, "p", "COMMITTED");
+    assert_null(strstr(sm_json(h), "unfinishedNested"));
+}
+
+static void below_level_20_it_ends_with_its_holder(void **state)
+{
+    struct sm_harness *h = *state;
+    reach_level(h, 19);
+    commit_three_levels(h);
+    assert_string_equal(request_lock(h, "next"), "GRANTED");
+}
+
+static void stopping_the_descendant_releases_it(void **state)
+{
+    struct sm_harness *h = *state;
+    reach_level(h, 20);
+    commit_three_levels(h);
+    ok(h, COMMAND_TXN_ACT, "{'xid':'r','act':'force','by':'ann','reason':'test'}");
+    assert_string_equal(request_lock(h, "next"), "GRANTED");
+    assert_int_equal(sm_ask(h, QUERY_TXN_TREE, "{'xid':'p'}"), ASSENT_OK);
+    assert_non_null(strstr(sm_json(h), "\"outcome\":\"HEURISTIC\""));
+}
+
+static void children_without_branches_delay_nothing(void **state)
+{
+    struct sm_harness *h = *state;
+    reach_level(h, 20);
+    begun(h, "p", "", "");
+    begun(h, "q", "p", "");
+    queue_behind(h, "p");
+    assert_int_equal(commit(h, "q"), ASSENT_OK);
+    assert_int_equal(commit(h, "p"), ASSENT_OK);
+    assert_string_equal(request_lock(h, "next"), "GRANTED");
+}
+
+static void a_saga_keeps_its_lock_for_a_child(void **state)
+{
+    struct sm_harness *h = *state;
+    reach_level(h, 20);
+    begun(h, "p", "", STEP);
+    begun(h, "q", "p", BRANCH);
+    queue_behind(h, "p");
+    assert_int_equal(commit(h, "q"), ASSENT_OK);
+    report(h, "p", "01", ACTION, SUCCESS);
+    stands(h, "p", "COMMITTED");
+    assert_string_equal(request_lock(h, "next"), "WAITING");
+    report(h, "q", "b", CONFIRM, SUCCESS);
+    assert_string_equal(request_lock(h, "next"), "GRANTED");
+}
+
+static void a_child_keeps_its_lock_until_its_step_is_compensated(void **state)
+{
+    struct sm_harness *h = *state;
+    reach_level(h, 20);
+    begun(h, "p", "", "");
+    begun(h, "q", "p", "");
+    begun(h, "r", "q", "");
+    queue_behind(h, "r");
+    ok(h, COMMAND_TXN_STEP,
+       "{'xid':'r','branch':'s','step':'s','cancelUrl':'http://p/"
+       "s','signingKey':'0123456789abcdef0123456789abcdef'}");
+    assert_int_equal(rollback(h, "r"), ASSENT_OK);
+    stands(h, "r", "ROLLED_BACK");
+    assert_string_equal(request_lock(h, "next"), "WAITING");
+    report(h, "p", "s", CANCEL, SUCCESS);
+    assert_string_equal(request_lock(h, "next"), "GRANTED");
+}
+
+static void a_root_is_retained_for_its_descendants(void **state)
+{
+    const int64_t year_ms = 365LL * 24 * 3600 * 1000;
+    struct sm_harness *h = *state;
+    reach_level(h, 20);
+    commit_three_levels(h);
+    sm_advance(h, year_ms);
+    ok(h, COMMAND_TICK, "{}");
+    stands(h, "p", "COMMITTED");
+    report(h, "r", "b", CONFIRM, SUCCESS);
+    sm_advance(h, year_ms);
+    ok(h, COMMAND_TICK, "{}");
+    stands(h, "p", "");
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_lock_lasts_until_the_descendants_have_committed),
+        TEST(below_level_20_it_ends_with_its_holder),
+        TEST(stopping_the_descendant_releases_it),
+        TEST(children_without_branches_delay_nothing),
+        TEST(a_saga_keeps_its_lock_for_a_child),
+        TEST(a_child_keeps_its_lock_until_its_step_is_compensated),
+        TEST(a_root_is_retained_for_its_descendants),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
