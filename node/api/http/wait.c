@@ -27,8 +27,6 @@ struct waiting {
     uint32_t results;
     size_t ns_size;
     uint8_t ns[NAMESPACE_BYTES_MAX];
-    size_t watched_size;
-    uint8_t watched[ASSENT_XID_BYTES_MAX];
     size_t query_size;
     uint8_t query[2 * STORED_XID_BYTES_MAX + 64];
 };
@@ -85,17 +83,13 @@ static bool may_have_unfinished_nested(const struct codec_node *data)
            bytes_equal(codec_as_bytes(codec_get(data, "status")), bytes_of("COMMITTED"));
 }
 
-static enum request_next watch_transaction(struct request *r, struct assent_bytes xid)
+static void watch_transaction(struct request *r, struct assent_bytes xid)
 {
     struct waiting *w = r->door;
-    assert(xid.size <= sizeof w->watched);
-    memcpy(w->watched, xid.base, xid.size);
-    w->watched_size = xid.size;
     w->watch.data = r;
     event_watch_stop(&r->node->watches, &w->watch);
     event_watch_start(&r->node->watches, &w->watch, (struct assent_bytes){w->ns, w->ns_size}, xid,
                       request_seen);
-    return look(r);
 }
 
 static enum request_next ended(struct request *r, int code, const struct codec_node *data,
@@ -123,10 +117,11 @@ static enum request_next ended(struct request *r, int code, const struct codec_n
     if (!w->done) {
         w->done = true;
         make_query(w, xid);
-        return watch_transaction(r, xid);
+        watch_transaction(r, xid);
+        return look(r);
     }
-    if (awaits_nested && !bytes_equal(nested, (struct assent_bytes){w->watched, w->watched_size}))
-        return watch_transaction(r, nested);
+    if (awaits_nested) /* this node has just read that status, so no event can have been missed */
+        watch_transaction(r, nested);
     if (w->watch.seen != EVENT_SEEN_NOTHING)
         return look(r);
     r->watch_until_ms = w->until_ms;

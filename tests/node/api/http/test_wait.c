@@ -77,7 +77,7 @@ static void a_commit_waits_for_nested_transactions(void **state)
     for (int i = 0; i < 2; i++) {
         snprintf(body, sizeof body,
                  "{\"xid\":\"c%d\",\"parent\":\"p\",\"retryBaseMs\":1,\"branches\":[{\"branch\":\"b\","
-                 "\"confirmUrl\":\"http://127.0.0.1:%u/%s\"}]}",
+                 "\"cancelUrl\":\"\",\"confirmUrl\":\"http://127.0.0.1:%u/%s\"}]}",
                  i, p.port, paths[i]);
         reply_expect(post_transaction("begin", body), 200, NULL);
         snprintf(body, sizeof body, "{\"xid\":\"c%d\"}", i);
