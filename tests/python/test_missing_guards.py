@@ -350,7 +350,9 @@ def test_a_refilled_payload_keeps_its_values_in_each_step(assent_client):
         steps.append(assent.Step(url, "", payload))
         payload["cents"] = 30
         assert assent_client.saga(steps, wait=60).status == "COMMITTED"
-    assert bodies == [b'{"cents":-30}', b'{"cents":30}']
+        assert assent_client.saga(steps[::-1], wait=60).status == "COMMITTED"
+        assert assent_client.message(steps[:1], wait=60).status == "COMMITTED"
+    assert bodies == [b'{"cents":%d}' % cents for cents in (-30, 30, 30, -30, -30)]
 
 
 @pytest.mark.parametrize("use, report", [

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import dataclasses
 import os
 import secrets
 import ssl
 import time
+import weakref
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Any, Literal, NamedTuple, Self
 
@@ -43,6 +45,17 @@ NO_COMPENSATION = (
 )
 
 
+@dataclasses.dataclass
+class Snapshot:
+    """Of a payload, shared by the operations that were given that object with the same values."""
+
+    text: str
+    is_refilled: bool = False  # a later operation has been given it with other values
+
+
+snapshots: weakref.WeakValueDictionary[int, Snapshot] = weakref.WeakValueDictionary()  # by the id of the payload
+
+
 class Operation:
     """It may be given a payload that the application changes afterwards."""
 
@@ -51,7 +64,10 @@ class Operation:
         targets = (value for name, value in fields.items() if name.endswith(("_url", "resource")))
         if fields["payload"] is not None and not any(targets):
             warn_once(NO_URL)
-        self._snapshot = self._encode_payload()
+        text, snapshot = self._encode_payload(), snapshots.get(id(fields["payload"]))
+        if snapshot is not None and snapshot.text != text:
+            snapshot.is_refilled, snapshot = True, None
+        self._snapshot = snapshots[id(fields["payload"])] = snapshot or Snapshot(text)
 
     def _encode_payload(self) -> str:
         with contextlib.suppress(TypeError, ValueError):  # the submission reports it
@@ -64,13 +80,11 @@ class Operation:
 
 def list_fields(operations: Sequence[Operation]) -> list[dict[str, Any]]:
     """If one object has been refilled for each operation, each gets the values that it was given."""
-    operations = list(operations)
-    listed = [dict(one._fields) for one in operations]
-    last = {id(one._fields.get("payload")): one._snapshot for one in operations}
-    for one, fields in zip(operations, listed, strict=True):
-        if one._snapshot and one._snapshot != last[id(fields.get("payload"))]:
-            fields["payload"] = decode(one._snapshot.encode())
-    return listed
+    return [
+        one._fields | ({"payload": decode(snapshot.text.encode())} if snapshot.is_refilled and snapshot.text else {})
+        for one in operations
+        for snapshot in [one._snapshot]
+    ]
 
 
 class Step(Operation):

@@ -38,7 +38,7 @@ class Locks:
 
     def __init__(self, order: "CommitOrder", resource: str, is_mysql: bool, has_snapshot: bool) -> None:
         self.resource = resource
-        self.has_locked = self.has_written = self.has_brief_lock = False
+        self.has_locked = self.has_written = self.has_brief_lock = self.has_message = False
         self.readers: set[Locks] = set()  # the branches that have read without a lock while this one held locks
         self._order, self._is_mysql, self._has_snapshot = order, is_mysql, has_snapshot
         self._has_read = self._is_behind_lock = False
@@ -100,7 +100,8 @@ class CommitOrder:
         self.has_write_lock_over_request |= any(branch.has_written for branch in self.branches)
 
     def must_await_requests(self) -> bool:
-        return bool(self._locks_over_requests) or self.has_write_lock_over_request
+        has_early_message = self._has_writing_request and any(branch.has_message for branch in self.branches)
+        return bool(self._locks_over_requests) or self.has_write_lock_over_request or has_early_message
 
     def check_early_commit(self) -> None:
         """The branches commit before the decision."""
@@ -122,7 +123,7 @@ class CommitOrder:
                 warn_once(NESTED.format(branch.resource))
             elif branch.has_brief_lock and (writes_elsewhere or self._has_writing_request):
                 warn_once(SHARED.format(branch.resource))
-        waiting, order = sorted(self.branches, key=lambda branch: branch.has_locked), []
+        waiting, order = sorted(self.branches, key=lambda branch: (branch.has_locked, branch.has_message)), []
         while waiting:
             index = next((index for index, branch in enumerate(waiting) if not branch.is_guarding(waiting)), None)
             if index is None and not is_nested:

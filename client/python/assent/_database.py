@@ -20,6 +20,8 @@ from ._psycopg_hooks import (
     Precede,
     observers,
 )
+from ._scope import warn_once
+from ._sql_text import SETS_ISOLATION, read_start
 
 Row = tuple[Any, ...]
 
@@ -31,6 +33,10 @@ ENDED = (
     "close, or a switch to another schema or database, which hides the guard's table"
 )
 CLOSED = "the connection is lost or has been closed: it must stay open until its block has ended"
+LATE_ISOLATION = (
+    "a block sets the isolation level of its session at MariaDB or MySQL, but its transaction has begun and keeps the "
+    "old level: set it on the engine, alias or connection before the block"
+)
 NO_COMMIT = "assent commits this transaction at the end of its block"
 NO_ROLLBACK = (
     "an attempt to end the transaction was refused inside the block, or a deadlock has ended it, so it cannot commit: "
@@ -190,6 +196,11 @@ class Database:
     def intercept_statements(self, precede: Precede) -> bool:
         """Until `release()`, call `precede` before each statement.  False if the driver does not permit that."""
         return False
+
+    def check_isolation(self, sql: str) -> None:
+        """The application runs `sql` in the transaction."""
+        if not self.HAS_SETTINGS and SETS_ISOLATION.match(read_start(sql, 64)):
+            warn_once(LATE_ISOLATION)
 
     def needs_marker_now(self) -> bool:
         """Whether statements may escape `intercept_statements()`, and the caller may run one at once."""

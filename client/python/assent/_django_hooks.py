@@ -36,7 +36,7 @@ from ._local import check_other_connection, enlisted, finish_results, follow_sta
 from ._local_settings import LocalSettings
 from ._missed_rows import forget_transaction
 from ._savepoints import Effect, Span, find_scope, record_effect
-from ._scope import current, find_watching_scope, warn_once
+from ._scope import Block, current, find_watching_scope, is_incidental, warn_once
 
 WATCH = "_assent_watch"
 REPLACED = "_assent_replaced"  # of a connection that a step has got: that of its caller
@@ -47,6 +47,10 @@ PLAIN_TYPES = {type(None), bool, int, float, str, bytes, decimal.Decimal, dateti
 VALUE_DEPTH = 4
 MEMBERS_MAX = 20
 CONSTRAINT_CHECKS_MAX = 20  # each repeats the earlier ones, and the vote makes the last
+EARLY_HOOK = (
+    "an on_commit() hook of {} runs before the outcome of its block, which has not joined that alias, and a rollback "
+    "does not undo it: join the alias, run the hook after the block, or declare it with assent.outside()"
+)
 CHECK_CONSTRAINTS = (
     "savepoint assent_check; set constraints all immediate; rollback to savepoint assent_check; "
     "release savepoint assent_check"
@@ -426,7 +430,21 @@ def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *detai
             run(local_settings.restore())
 
 
+def check_early_hook(wrapper: Any) -> None:
+    """A hook of the alias is about to run."""
+    if isinstance(scope := current.get(), Block) and scope.is_open and wrapper not in blocks and not is_incidental():
+        warn_once(EARLY_HOOK.format(describe_alias(wrapper)))
+
+
+def run_hooks(original: Callable[[Any], None], wrapper: Any) -> None:
+    if wrapper.run_on_commit:
+        check_early_hook(wrapper)
+    original(wrapper)
+
+
 def add_hook(original: Callable[..., None], wrapper: Any, *args: Any, **options: Any) -> None:
+    if not wrapper.in_atomic_block:
+        check_early_hook(wrapper)
     original(wrapper, *args, **options)
     if usage := blocks.get(wrapper):
         usage.note_hooks(wrapper)
@@ -545,6 +563,7 @@ replace_method(ConnectionRouter, "db_for_write", route_write)
 replace_method(transaction.Atomic, "__enter__", enter_atomic)
 replace_method(transaction.Atomic, "__exit__", exit_atomic)
 replace_method(BaseDatabaseWrapper, "on_commit", add_hook)
+replace_method(BaseDatabaseWrapper, "run_and_clear_commit_hooks", run_hooks)
 replace_method(BaseDatabaseWrapper, "commit", commit)
 replace_method(BaseDatabaseWrapper, "rollback", roll_back)
 replace_method(BaseDatabaseWrapper, "set_rollback", set_rollback)

@@ -20,7 +20,7 @@ from ._rows import FIRST_STATES, TRIED, Rows
 from ._savepoints import Markers, NoWrite, check_losses, explain_no_write, has_only_counted_writes, has_work
 from ._scope import Block, Scope, Strict, current, get_transaction, log, warn_once, warn_or_refuse
 from ._step_databases import is_missing_table
-from ._unseen_writes import Tables, list_views
+from ._unseen_writes import Tables, check_deferred_triggers, list_views
 
 CONTRADICTED_MAX = 10_000
 REFUSALS = {
@@ -493,10 +493,12 @@ class GuardedBlock:
                     raise UnsuccessfulResponse
                 if result == "ONGOING" and self._may_be_partial:
                     handler.doubt_ongoing()
-                if not await self._local.resume():
+                if not (has_continued := await self._local.resume()):
                     handler.doubt_success(self._report_idleness)
                 if self._local.may_have_ended():
                     await self._check_held_rows()
+                if has_continued:
+                    await check_deferred_triggers(self._local)
         if result is None:
             handler.expect_success(functools.partial(self._report_contradiction, handler, True, False))
 

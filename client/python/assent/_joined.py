@@ -40,7 +40,7 @@ from ._savepoints import has_work
 from ._scope import Scope, Strict, current, log, warn_once
 from ._transaction import AsyncTransaction, BaseTransaction, Transaction
 from ._transport import quote
-from ._unseen_writes import SEVERAL, SNAPSHOT, TABLES_HEADER, Policy, list_views
+from ._unseen_writes import SEVERAL, SNAPSHOT, TABLES_HEADER, Policy, check_deferred_triggers, list_views
 
 Stack = contextlib.AsyncExitStack[bool | None]
 
@@ -198,6 +198,8 @@ class JoinedRequest:
             if shares_snapshot or transactions + local.count_early_hooks() > 1:
                 message = SEVERAL.format(f"{self._request.method} {route}", resource) + SNAPSHOT * shares_snapshot
                 self.tx._tables.report(message, may_refuse=shares_snapshot and not local.is_autocommit)
+            if local.transactions > local.writing_transactions > 0 and self.tx._tables.policy != "allow":
+                await check_deferred_triggers(local)
         if status == 302:
             self.tx._scope.suspect(FOUND)
         if exception := self.tx._scope.exception:

@@ -95,6 +95,7 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
     commands = parse_savepoints(sql)
     if (local := enlisted.get(id(driver))) is not None:
         local.has_statements = True
+        local.database.check_isolation(str(sql))
         if local.overwrites is not None:
             if local.overwrites.is_reading:
                 return
@@ -335,6 +336,7 @@ class Local:
 
         async def precede(sql: str, is_executed: bool) -> None:
             if is_executed:
+                self.database.check_isolation(sql)
                 count(sql)
 
         def observe(observe_tables: Callable[[str], object], sql: str) -> None:

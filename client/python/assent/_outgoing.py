@@ -150,7 +150,7 @@ class ServiceCall:
                 warn_once(IDLE_TARGET.format(self._name))
             if STEP_HEADER in headers:
                 await record_call(self._scope, "step", f"a step of {self._name}")
-            elif self._message.may_write():
+            elif self._has_work or self._message.may_write():
                 await record_call(self._scope, "request", self._name)
             self._tx._accept_vote(self)
             return None

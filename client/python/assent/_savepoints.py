@@ -250,6 +250,7 @@ class Markers:
         if is_executed:
             if not self._is_asking:
                 self.observe(sql)
+                self._database.check_isolation(sql)
             self.follow(commands)
             self._may_be_lost |= is_hidden
             if is_hidden and scope is not None:  # it may set a savepoint, so the other members count their writes

@@ -15,6 +15,9 @@ WRITING_CLAUSE = re.compile(r"\s*(?:with|copy)\b.*?\(\s*(?:insert|update|delete|
 COMMITTING_PART = re.compile(r"^(?:call|do)|;\s*(?:commit|end)\b")
 CATALOG_QUERY = re.compile(r"^\s*(?:show|describe)\b|\b(?:pg_catalog\.pg_|information_schema\.)", re.IGNORECASE)
 # These are for text in lower case.
+SETS_ISOLATION = re.compile(
+    r"set\s+(?:session\s+|@@(?:session\.)?)?(?:transaction\s+isolation|(?:tx|transaction)_isolation)"
+)
 NAME = r"""(?:[`"]?[\w$]+[`"]?\.)*[`"]?([\w$]+)"""
 WRITE = re.compile(
     r"\b(?:(?:insert|replace|merge)\s+(?:ignore\s+)?into|(?<!for )(?<!key )(?<!do )update|delete\s+from|copy)"

@@ -52,7 +52,10 @@ async def await_end(transport: Transport, state: State, deadline: float, *pendin
 
 
 async def await_descendants(transport: Transport, state: State, deadline: float) -> State:
-    """Wait until the leader has committed the nested transactions, whose outcomes then show in the returned state."""
+    """Wait until the leader has committed the nested transactions, whose outcomes then show in the returned state.
+
+    If that is not seen in time, the status is COMMITTING.
+    """
     pause = 0.005
     with contextlib.suppress(Error):
         while (left := deadline - time.monotonic()) > 0:
@@ -61,4 +64,4 @@ async def await_descendants(transport: Transport, state: State, deadline: float)
             tree = await transport.request("GET", f"transaction/{quote(state.xid)}/tree", {}, timeout=max(left, 1))
             if all(node["status"] != "COMMITTING" for node in tree["nodes"] if node["depth"] > 0):
                 return await fetch_state(transport, state.xid, max(left, 1))
-    return state
+    return dataclasses.replace(state, status="COMMITTING") if state.status == "COMMITTED" else state

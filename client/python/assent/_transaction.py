@@ -233,7 +233,7 @@ class BaseTransaction:
             if error.code != "UPGRADE_PENDING":  # then there are no steps
                 return False
         try:
-            state = await fetch_state(self._transport, xid)
+            state = await fetch_state(self._transport.adapt(), xid)
         except Error as error:
             return error.code == "TXN_NOT_FOUND"
         return state.status in ("ROLLING_BACK", "ROLLED_BACK") and not state.outcome

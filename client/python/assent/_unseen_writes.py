@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, Literal, get_args
 
 from ._commit_order import LOCK, Locks
 from ._database import Database
-from ._savepoints import find_scope
+from ._foreign import read_error_code
+from ._savepoints import FAILED_TRANSACTION, find_scope
 from ._scope import Block, current, warn_once, warn_or_refuse
 from ._sql_text import INCREMENT, LOCKING_READ, NAME, UNLOCK, WORD, WRITE, calls_routine, read_start, strip_values
 
@@ -50,6 +51,12 @@ PREPARED_WRITES = """
     select 1 from pg_catalog.pg_locks join pg_catalog.pg_class c on c.oid = relation
     where pid is null and mode = 'RowExclusiveLock' and lower(relname) = ?
         and database = (select oid from pg_catalog.pg_database where datname = current_database()) limit 1
+"""
+DEFERRED_WRITES = """
+    select relname::text, pg_stat_get_xact_tuples_inserted(c.oid) + pg_stat_get_xact_tuples_updated(c.oid)
+        + pg_stat_get_xact_tuples_deleted(c.oid) > 0
+    from pg_catalog.pg_trigger join pg_catalog.pg_class c on c.oid = tgrelid join pg_catalog.pg_proc p on p.oid = tgfoid
+    where tginitdeferred and not tgisinternal and left(tgname, 6) <> 'assent' and prosrc ~* ?
 """
 READS_MAX = 100
 CATALOG_SECONDS = 60
@@ -102,6 +109,10 @@ STEERS = (
     "repetition may take the work for done: write an idempotency key in the block itself.  If that is harmless, use "
     "assent.outside(independent=True)"
 )
+DEFERRED = (
+    "a deferred trigger of {} writes only at the real commit, which in a joined request or a guarded view follows the "
+    "handler, so its later queries miss that write: make the trigger immediate"
+)
 DECLARATION = '.  If that is harmless, set unseen_writes or ASSENT_UNSEEN_WRITES to "allow"'
 
 # By resource: whether it has views, routines, triggers or cascades.
@@ -110,6 +121,7 @@ is_indirect: dict[str, bool] = {}
 table_hashes: dict[str, set[str]] = {}
 expiries: dict[str, float] = {}  # by resource, of both
 views: dict[str, tuple[float, set[str]]] = {}  # by database: their names, after the time at which those expire
+trigger_checks: dict[str, float] = {}  # by database: until when it counts as having no deferred trigger that writes
 outside_tables: set[str] = set()  # those into which blocks have inserted in `outside()`
 # With their resources, the tables whose rows joined requests have read without a lock and then overwritten.
 overwritten_tables: set[tuple[str, str]] = set()
@@ -165,6 +177,23 @@ async def list_views(local: "Local") -> set[str]:
         rows = await database.fetch(VIEWS.format("<> ?" if database.HAS_SETTINGS else "in (database(), ?)"), "")
         views[name] = time.monotonic() + CATALOG_SECONDS, {row[0] for row in rows}
     return views[name][1]
+
+
+async def check_deferred_triggers(local: "Local") -> None:
+    """Statements have followed what the application takes for its commit."""
+    if not local.database.HAS_SETTINGS or time.monotonic() < trigger_checks.get(name := local.name_database(), 0):
+        return
+    try:
+        rows = await local.database.fetch(DEFERRED_WRITES, r"\m(insert\s+into|update\s+\S+\s+set|delete\s+from)\M")
+    except Exception as error:
+        if read_error_code(error) != FAILED_TRANSACTION:  # which the commit reports
+            raise
+        return
+    written = sorted({table for table, is_written in rows if is_written})
+    for table in written:
+        warn_once(DEFERRED.format(table))
+    if written or not rows:
+        trigger_checks[name] = time.monotonic() + CATALOG_SECONDS
 
 
 class Tables:
@@ -311,6 +340,8 @@ class TableUsage:
             return
         named = () if text.startswith("select") and ";" not in text else WRITE.findall(text)
         written = {table for table in named if not table.startswith("assent_")}
+        if self.locks is not None and "assent_outbox" in text:
+            self.locks.has_message = True
         if not written and ("assent_" in text or "pg_catalog." in text):
             return
         if tables._block.is_joined and tables._block.step is None and tables.policy != "allow":

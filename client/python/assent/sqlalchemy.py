@@ -5,7 +5,7 @@ import weakref
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from sqlalchemy import Engine, event, util
+from sqlalchemy import Connection, Engine, event, util
 from sqlalchemy.orm import Session, make_transient
 
 from . import AsyncTransaction, Transaction
@@ -31,6 +31,13 @@ def _choose_factory(factory: E | None, default: E, binds: Mapping[Any, tuple[str
     for _, engine in binds.values() if factory is None else ():
         check_factories(engine, "pass it to assent.sqlalchemy.begin() as `factory`")
     return factory or default
+
+
+def _replace_engines(session: Session, connections: Mapping[Any, Connection]) -> None:
+    """A class with its own `get_bind()`, such as that of Flask-SQLAlchemy, may ignore `binds`."""
+    if type(session).get_bind is not Session.get_bind:
+        get_bind = session.get_bind
+        vars(session)["get_bind"] = lambda *args, **options: connections.get(bind := get_bind(*args, **options), bind)
 
 
 @contextlib.contextmanager
@@ -87,6 +94,7 @@ def begin(
             open_session: Callable[..., Session] = _choose_factory(factory, Session, binds)
             with open_session(binds=bound, join_transaction_mode="create_savepoint", **options) as session:
                 session.info["assent"] = tx
+                _replace_engines(session, {engine: connection for (_, engine), connection in connections.items()})
                 watch_inserts(session)
                 with hooks.defer(session):
                     yield session

@@ -1,0 +1,188 @@
+"""Work that takes effect later or earlier than the application expects: nested commits, hooks, triggers and settings."""
+import asyncio
+import contextlib
+import secrets
+
+import django.db
+import pytest
+import requests
+import sqlalchemy
+import stacks
+import test_outbox
+import test_propagation
+import test_responses
+from processes import until
+from servers import execute
+from sqlalchemy import orm
+from stacks import Account, DjangoAccount, expect_report
+from test_guard import UNSIGNED, make_request
+from test_propagation import KEY, for_services
+
+import assent
+import assent.requests
+import assent.sqlalchemy
+from assent import _local
+from assent._blocking import run
+
+client, service, caller = test_propagation.client, test_propagation.service, test_propagation.caller
+participant, receiver = test_responses.participant, test_outbox.receiver
+
+
+def prepare_credit(client, bank, xid):
+    """At MariaDB, whose open session keeps the leader from finishing the branch.  Returns the branch's name in SQL."""
+    prepared = client.request("POST", "transaction/branch", {"xid": xid, "branch": "b", "resource": "mariadb"})["preparedId"]
+    name = "'{}','{}',1634956148".format(*prepared.rsplit(":", 1))
+    for sql in f"xa start {name}", bank.sql(25), f"xa end {name}", f"xa prepare {name}":
+        bank.connections[1].cursor().execute(sql)
+    return name
+
+
+def test_a_lock_and_the_status_wait_for_a_nested_commit(assent_client, bank):
+    lock, child, waiter = (secrets.token_hex(8) for _ in range(3))
+    with assent_client.transaction(wait=0.2) as tx:
+        tx.lock(lock)
+        with assent_client.transaction(parent=tx.xid) as middle:
+            assent_client.request("POST", "transaction/begin", {"xid": child, "parent": middle.xid, "mode": "XA"})
+            prepare_credit(assent_client, bank, child)
+            assent_client.request("POST", "transaction/commit", {"xid": child, "prepared": True})
+    assert tx.state.status == "COMMITTING"
+    assent_client.request("POST", "transaction/begin", {"xid": waiter})
+    request = {"xid": waiter, "resource": lock, "mode": "exclusive", "waitMs": 50000}
+    assert assent_client.request("POST", "freeze", request)["status"] == "WAITING"
+    bank.connections[1].close()
+    until(lambda: assent_client.request("GET", f"freeze/{waiter}/{lock}")["status"] == "GRANTED", "the lock passes on")
+    bank.check(100, 125)
+    assent_client.request("POST", "transaction/rollback", {"xid": waiter})
+
+
+def test_the_leaders_own_row_does_not_prove_a_commit(assent_client, bank):
+    xid = assent_client.request("POST", "transaction/begin", {"mode": "XA"})["xid"]
+    name = prepare_credit(assent_client, bank, xid)
+    with contextlib.closing(bank.servers[1].connect()) as observer:
+        observer.autocommit(True)
+        assent_client.request("POST", "transaction/commit", {"xid": xid, "prepared": True})
+        sql = f"select 1 from assent_branch where xid like '{xid}%%'"  # the row is there only during each attempt
+        until(lambda: any(execute(observer, sql) for _ in range(500)), "the leader has begun to commit")
+    bank.connections[1].cursor().execute(f"xa rollback {name}")
+    assert assent_client.state(xid, wait=90).outcome == "UNVERIFIED"
+    bank.check(100, 100)
+
+
+def test_the_database_with_a_message_commits_last(assent_client, bank, receiver, monkeypatch):
+    commit, order = _local.Local.commit, []
+    monkeypatch.setattr(_local.Local, "commit", lambda local: order.append(local.database.HAS_SETTINGS) or commit(local))
+    with test_outbox.open_session(bank.servers[0]) as session, assent_client.transaction(wait=90) as tx:
+        tx.join("postgresql", session)
+        tx.join("mariadb", bank.connections[1])
+        assent.Outbox(assent_client, "postgresql").send(session, receiver.url, 1)
+        execute(bank.connections[1], bank.sql(25))
+    assert order[-2:] == [False, True]
+
+
+@pytest.mark.parametrize("sql, report", [("SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE", "logged"),
+                                         ("set @@session.tx_isolation = 'SERIALIZABLE'", "logged"),
+                                         ("set session sql_notes = 1", "")])
+def test_an_isolation_level_that_comes_too_late_is_logged(assent_client, bank, caplog, sql, report):
+    connection = bank.connections[1]
+    UNSIGNED.create_table(connection)
+    with expect_report(report, "keeps the old level", caplog), assent_client.transaction() as tx:
+        tx.join("mariadb", connection)
+        execute(connection, sql)
+    with expect_report(report, "keeps the old level", caplog), UNSIGNED.enter(connection, make_request("action", bank.account)):
+        execute(connection, sql)
+        execute(connection, bank.sql(1))
+
+
+@pytest.mark.parametrize("way, report", [("plain", "logged"), ("atomic", "logged"), ("joined", ""), ("outside", "")])
+def test_a_hook_that_precedes_the_outcome_is_logged(assent_client, resources, caplog, way, report):
+    run((layer := stacks.Django("psycopg", resources[0])).open())
+    ran = []
+    try:
+        with expect_report(report, "runs before the outcome", caplog), assent_client.transaction() as tx:
+            if way == "joined":
+                tx.join("postgresql", "bank")
+            enclosures = {"atomic": lambda: django.db.transaction.atomic("bank"), "outside": assent.outside}
+            with enclosures.get(way, contextlib.nullcontext)():
+                django.db.transaction.on_commit(lambda: ran.append(1), "bank")
+            assert bool(ran) == (way != "joined")
+    finally:
+        run(layer.close())
+    assert ran == [1]
+
+
+@contextlib.contextmanager
+def defer_trigger(server, account, writes):
+    server.run(f"""
+        create table total (n int);
+        create function add_up() returns trigger language plpgsql as
+            $$begin {"insert into total values (1);" * writes} return null; end$$;
+        create constraint trigger add_up after update on account initially deferred for each row
+            when (new.id = '{account}') execute function add_up()""")
+    try:
+        yield
+    finally:
+        server.run("drop function add_up cascade; drop table total")
+
+
+@for_services("django-asgi")
+@pytest.mark.parametrize("writes, reads, report", [(True, True, "logged"), (True, False, ""), (False, True, "")])
+def test_a_joined_query_that_precedes_a_deferred_write_is_logged(caller, service, caplog, writes, reads, report):
+    django.db.connections.settings["joined"]["ATOMIC_REQUESTS"] = False
+    service.then = lambda alias: reads and DjangoAccount.objects.using(alias).filter(id="").first()
+    with defer_trigger(service.server, caller.account, writes), expect_report(report, "deferred trigger of account", caplog):
+        with caller.debit():
+            caller.credit()
+
+
+@pytest.mark.parametrize("kind", ["django-alias-psycopg"])
+def test_a_guarded_views_query_that_precedes_a_deferred_write_is_logged(participant, caplog):
+    async def plan(participant, handle, open_block):
+        await test_responses.respond_inside(200)(participant, handle, open_block)
+        return 200, {"balance": await participant.read_elsewhere()}
+
+    with defer_trigger(participant.server, participant.account, True), expect_report("logged", "deferred trigger", caplog):
+        assert participant.call(plan) == 200
+
+
+@for_services("fastapi-pymysql")
+@pytest.mark.parametrize("amount, report", [(25, "logged"), (0, "")])
+def test_a_savepoint_around_a_get_that_writes_is_logged(caller, service, caplog, amount, report):
+    def credit(_):
+        with orm.Session(service.engine) as session, session.begin():
+            session.get(Account, caller.account).balance += amount
+
+    service.then = credit
+    with expect_report(report, "has run inside it", caplog), caller.debit():
+        execute(caller.connection, "savepoint attempt")
+        caller.http.get("/hook")
+        execute(caller.connection, "rollback to savepoint attempt")
+    assert caller.read_balances() == (75, 100 + amount)
+
+
+@for_services("fastapi-psycopg")
+def test_a_thread_of_an_asynchronous_transaction_follows_a_redirect(caller, service, assent_node):
+    async def credit():
+        async with assent.AsyncClient(assent_node.url, namespace="shop") as client, client.transaction(wait=90):
+            await asyncio.to_thread(caller.credit, http=session, path=f"{service.url}/credit/")
+
+    with assent.requests.intercept(requests.Session(), service.url, key=KEY) as session:
+        session.trust_env = False
+        asyncio.run(credit())
+    assert caller.read_balances() == (100, 125)
+
+
+def test_a_session_that_chooses_its_engine_gets_the_joined_connection(assent_client, bank):
+    class RoutingSession(orm.Session):
+        def get_bind(self, *_, **__):
+            return engine
+
+    engine = sqlalchemy.create_engine(bank.servers[0].url, poolclass=sqlalchemy.NullPool)
+    binds = {Account: ("postgresql", engine)}
+    for commits in False, True:
+        with contextlib.suppress(KeyError):
+            with assent.sqlalchemy.begin(assent_client.transaction(strict=True, wait=90), binds, RoutingSession) as session:
+                session.get(Account, bank.account).balance += 1
+                session.commit()
+                if not commits:
+                    raise KeyError
+    bank.check(101, 100)
