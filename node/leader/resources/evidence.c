@@ -394,8 +394,8 @@ static void add_to_summary(struct evidence_summary *s, uint32_t found, const cha
     s->found |= found;
 }
 
-/* A nested transaction may roll back alone, so its rollback says nothing about the one around it.  The commit of
- * that one includes it only if it has voted, for which all its branches must be prepared. */
+/* A nested transaction may roll back alone, so its rollback says nothing about the one around it.  The
+ * commit of that one includes it only if it has voted, for which all its branches must be prepared. */
 static uint32_t list_ignored_findings(const struct evidence *e)
 {
     const uint32_t undone = SM_FOUND_ROLLED_BACK | SM_FOUND_LOST_ROLLBACK | SM_FOUND_ABSENT;

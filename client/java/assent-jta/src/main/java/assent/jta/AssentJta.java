@@ -446,6 +446,36 @@ public final class AssentJta
         return delegate == null ? null : (GlobalTransaction) delegate.getResource(GlobalTransaction.class);
     }
 
+    /** Its {@code close()} gives the thread its earlier transaction back. */
+    interface Association extends AutoCloseable {
+        @Override
+        void close() throws SystemException;
+    }
+
+    /** For the commit of a suspended transaction, whose {@code beforeCompletion()} callbacks must run within it. */
+    Association associate(GlobalTransaction transaction) throws SystemException {
+        if (currentTransaction() == transaction || !transaction.isActive()) {
+            return () -> { };
+        }
+        Transaction earlier = activeTransaction();
+        suspend();
+        resumeIfFree(transaction);
+        return () -> {
+            geronimo.suspend();
+            resumeIfFree(earlier);
+        };
+    }
+
+    private void resumeIfFree(Transaction transaction) throws SystemException {
+        try {
+            if (transaction != null) {
+                resume(transaction);
+            }
+        } catch (InvalidTransactionException e) {
+            LOG.log(System.Logger.Level.DEBUG, "Another thread has " + transaction, e);
+        }
+    }
+
     /** The thread's transaction if work can still join it, or null. */
     GlobalTransaction activeTransaction() {
         GlobalTransaction transaction = currentTransaction();

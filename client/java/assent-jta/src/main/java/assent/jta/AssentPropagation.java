@@ -351,7 +351,7 @@ public final class AssentPropagation {
                 if (responseHeaders.apply(RAN_STEP_HEADER) != null) {
                     transaction.completion.children().recordRemoteStep();
                     enclosing.markCall(Savepoints.Crossing.STEP);
-                } else if (!isSafe(request.method())) {
+                } else if (hasWork || !isSafe(request.method())) {
                     enclosing.markCall(Savepoints.Crossing.REQUEST);
                 }
                 String outside = responseHeaders.apply(OUTSIDE_WRITE_HEADER);

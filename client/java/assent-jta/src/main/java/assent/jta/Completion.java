@@ -224,7 +224,7 @@ final class Completion {
                 registered.forEach(this::leaveToLeader);
             } else if (needsTwoPhases(writers)) {
                 decide();
-                if (children.mustCommitFirst()) {
+                if (children.mustCommitFirst() || children.hasWrites() && writers.stream().anyMatch(Branch::hasMessage)) {
                     children.awaitDescendants(decisionTime);
                 }
                 commitPrepared(order);
@@ -281,7 +281,8 @@ final class Completion {
 
     /**
      * A rollback would lose what takes effect only at the commit, such as PostgreSQL's NOTIFY. An error other than a lost
-     * connection shows that there was such an effect, and is added to {@code refusals}.
+     * connection shows that there was such an effect, and is added to {@code refusals}. So is any error of a branch that the
+     * server has not confirmed as a reader.
      */
     private static boolean commitReader(Branch branch, List<Exception> refusals) {
         try {
@@ -289,7 +290,9 @@ final class Completion {
             return true;
         } catch (XAException | RuntimeException e) {
             AssentJta.LOG.log(Level.WARNING, "Cannot commit the read-only {0}: {1}", branch, e);
-            if (e.getCause() instanceof SQLException sql && !String.valueOf(sql.getSQLState()).matches("08.*|57P.*|25P03")) {
+            if (branch.lease.mayHaveWrittenUnseen()
+                    || e.getCause() instanceof SQLException sql
+                            && !String.valueOf(sql.getSQLState()).matches("08.*|57P.*|25P03")) {
                 refusals.add(e);
             }
             return false;

@@ -95,6 +95,7 @@ final class GlobalTransaction implements Transaction {
     /** It is nested and has voted, so this process does not learn its outcome. */
     private volatile boolean voted;
     private volatile boolean rolledBack;
+    private volatile Thread rollbackThread;
 
     GlobalTransaction(AssentJta jta, TransactionImpl delegate, Duration timeout, Nesting nesting, GuardedCall guarded)
             throws SystemException {
@@ -288,7 +289,8 @@ final class GlobalTransaction implements Transaction {
     public void commit()
             throws RollbackException, HeuristicMixedException, HeuristicRollbackException, SystemException {
         boolean interrupted = Thread.interrupted();
-        try {
+        AssentJta.Association association = jta.associate(this);
+        try (association) {
             delegate.commit();
         } catch (RollbackException e) {
             if (incompleteRollback == null) { // Hibernate marks the transaction before it throws, which hides the cause
@@ -311,6 +313,7 @@ final class GlobalTransaction implements Transaction {
     @Override
     public void rollback() throws SystemException {
         boolean interrupted = Thread.interrupted();
+        rollbackThread = rollbackThread == null && isActive() ? Thread.currentThread() : rollbackThread;
         try {
             delegate.rollback();
         } finally {
@@ -382,6 +385,10 @@ final class GlobalTransaction implements Transaction {
         timerStopped = true;
         timer.cancel(false);
         return !expired;
+    }
+
+    boolean wasRolledBackElsewhere() {
+        return rollbackThread != null && rollbackThread != Thread.currentThread();
     }
 
     boolean isRolledBack() {

@@ -17,7 +17,9 @@ import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.regex.Pattern;
@@ -43,8 +45,9 @@ final class Pool {
     /** A read-only transaction refuses the insert although it has no rows; the savepoint keeps that transaction alive. */
     private static final String GUARDED_VOTE = "savepoint assent_vote; with guard as (insert into %s"
             + " (xid, branch, state, token) select ?, ?, 1, 0 where pg_current_xact_id_if_assigned() is not null) ";
-    private static final String FIND_GUARD_SCHEMA = "select nspname, has_schema_privilege(n.oid, 'usage') "
-            + "and has_table_privilege(c.oid, 'insert') from unnest(?::text[]) with ordinality path (name, position) "
+    private static final String FIND_GUARD_SCHEMA = "select nspname, has_schema_privilege(who, n.oid, 'usage') "
+            + "and has_table_privilege(who, c.oid, 'insert') from coalesce(nullif(?, 'none')::name, session_user) who, "
+            + "unnest(?::text[]) with ordinality path (name, position) "
             + "join pg_catalog.pg_namespace n on nspname = name join pg_catalog.pg_class c on relnamespace = n.oid "
             + "and relname = '" + GUARD_TABLE + "' order by position limit 1";
     private static final Map<Integer, String> ISOLATIONS = Map.of(
@@ -54,6 +57,7 @@ final class Pool {
     private static final Pattern MAY_ROLL_BACK = Pattern.compile("(?i)\\b(?:rollback|call|execute)\\b");
     private static final String REFUSED_IN_BRANCH = "within a JTA transaction, the server refuses DDL, TRUNCATE, LOCK TABLES, "
             + "BEGIN, COMMIT and ROLLBACK, also those of a procedure, and any statement after a deadlock";
+    private static final String NO_PRIVILEGE = "42501";
     private static final long GUARD_CHECK_NS = TimeUnit.MINUTES.toNanos(1);
     /** MariaDB and MySQL: no such table, no privilege on it. */
     private static final Set<Integer> NO_GUARD_TABLE = Set.of(1146, 1142);
@@ -68,10 +72,10 @@ final class Pool {
     private final AtomicBoolean warnedOfBatch = new AtomicBoolean();
     private final AtomicBoolean warnedOfDriver = new AtomicBoolean();
     private final AtomicBoolean warnedOfSavepoint = new AtomicBoolean();
-    /** Qualified, because the application may change its search path or database; null if there is none to write. */
-    private volatile String guardTable;
+    /** By role, if it may write one. Qualified, because the application may change its search path or database. */
+    private final Map<String, Optional<String>> guardTables = new ConcurrentHashMap<>();
     /** Each refusal of {@link #GUARDED_VOTE} is an error in the database's log, so a pool causes only the first. */
-    private volatile boolean metReadOnly;
+    private volatile boolean metRefusal;
     private volatile long guardCheckDue = System.nanoTime();
 
     Pool(AssentJta jta, Resource resource, XADataSource target) {
@@ -140,6 +144,7 @@ final class Pool {
         private boolean hadSchema;
         private String role;
         private boolean votedAsAt;
+        private boolean hasMessage;
         private String database;
         /** The application's statements have ended, and any further ones are this library's. */
         private boolean voting;
@@ -205,6 +210,7 @@ final class Pool {
 
         Object execute(String sql, Statement statement, Session.Execution<Object, Throwable> execution) throws Throwable {
             protect(sql);
+            hasMessage |= OwnSql.find() != null && sql != null && sql.contains("assent_outbox");
             Completion completion = transaction.completion;
             GlobalTransaction request = jta.unseenWrites().findSuspendedRequest(transaction);
             boolean mayDeadlock = request != null || completion.spansServices()
@@ -422,6 +428,15 @@ final class Pool {
             return !released && session.isMysql() && session.isUsed() && session.hasKeptChanges();
         }
 
+        boolean hasMessage() {
+            return hasMessage;
+        }
+
+        /** After it has voted as a reader. */
+        boolean mayHaveWrittenUnseen() {
+            return writeWatch != null && writeWatch.hasUncountedStatement();
+        }
+
         /** Only PostgreSQL tells cheaply whether a transaction wrote. */
         boolean countsAsWriter() {
             return !session.isPostgresql();
@@ -474,7 +489,7 @@ final class Pool {
                     return Vote.WROTE;
                 }
             }
-            String table = guard && !metReadOnly ? findGuardTable() : null;
+            String table = guard && !metRefusal ? findGuardTable() : null;
             if (table != null) {
                 try (PreparedStatement statement = prepareVote(GUARDED_VOTE.formatted(table) + VOTE)) {
                     statement.setString(1, xid);
@@ -485,11 +500,12 @@ final class Pool {
                     }
                     return vote;
                 } catch (SQLException e) {
-                    if (!ServerWrites.READ_ONLY_TRANSACTION.equals(e.getSQLState())) {
+                    if (!ServerWrites.READ_ONLY_TRANSACTION.equals(e.getSQLState()) && !NO_PRIVILEGE.equals(e.getSQLState())) {
                         guardCheckDue = System.nanoTime();
                         throw e;
                     }
-                    metReadOnly = true;
+                    metRefusal = true;
+                    guardCheckDue = System.nanoTime();
                     // pgjdbc's autosave may have done it; after any other failure the vote fails
                     runQuietly(() -> session.execute("rollback to savepoint assent_vote"));
                 }
@@ -556,7 +572,7 @@ final class Pool {
                     guardCheckDue = System.nanoTime();
                     throw e;
                 }
-                guardTable = null;
+                guardTables.put("", Optional.empty());
             }
         }
 
@@ -660,20 +676,28 @@ final class Pool {
             evidence.put("guard", plain ? GUARD_TABLE : table.replace("\"", ""));
         }
 
+        /** For the role that has voted, and before the vote for that of the login. Null if there is none to write. */
         private String findGuardTable() throws SQLException {
             if (System.nanoTime() - guardCheckDue >= 0) {
-                String catalog = session.initialCatalog();
-                guardTable = session.isPostgresql() ? findPostgresqlGuardTable()
-                        : catalog == null ? null : Session.quoteMysql(catalog) + "." + GUARD_TABLE;
+                guardTables.clear();
                 guardCheckDue = System.nanoTime() + GUARD_CHECK_NS;
             }
-            return guardTable;
+            String writer = !session.isPostgresql() ? "" : role != null ? role : session.initialRole();
+            Optional<String> table = guardTables.get(writer);
+            if (table == null) {
+                String catalog = session.initialCatalog();
+                table = Optional.ofNullable(session.isPostgresql() ? findPostgresqlGuardTable(writer)
+                        : catalog == null ? null : Session.quoteMysql(catalog) + "." + GUARD_TABLE);
+                guardTables.put(writer, table);
+            }
+            return table.orElse(null);
         }
 
         /** A refused insert would abort the branch. The leader accepts only names that need no quotes. */
-        private String findPostgresqlGuardTable() throws SQLException {
+        private String findPostgresqlGuardTable(String writer) throws SQLException {
             try (PreparedStatement statement = connection.prepareStatement(FIND_GUARD_SCHEMA)) {
-                statement.setArray(1, session.initialSchemas());
+                statement.setString(1, writer);
+                statement.setArray(2, session.initialSchemas());
                 ResultSet row = statement.executeQuery();
                 return row.next() && row.getBoolean(2) && row.getString(1).matches("[a-z_][a-z0-9_]{0,48}")
                         ? RoleCheck.quote(row.getString(1)) + "." + GUARD_TABLE : null;

@@ -1,6 +1,7 @@
 package assent.jta;
 
 import assent.jta.internal.GivenXaDataSource;
+import assent.jta.internal.Jdbc;
 import io.agroal.api.AgroalDataSource;
 import io.agroal.api.AgroalDataSourceListener;
 import io.agroal.api.AgroalDataSourceMetrics;
@@ -76,6 +77,10 @@ final class PoolDataSource implements AgroalDataSource {
         if (lease != null) {
             return Handle.open(lease, jta.framework());
         }
+        if (transaction == null && jta.currentTransaction() != null && jta.currentTransaction().wasRolledBackElsewhere()) {
+            throw new SQLException("another thread has rolled back this thread's transaction, so further work would commit by "
+                    + "itself. Call rollback() or suspend() first", "25000");
+        }
         ConnectionWrapper connection = borrow(transaction);
         if (transaction != null) {
             return Handle.open(pool.enlist(transaction, connection), jta.framework());
@@ -86,7 +91,20 @@ final class PoolDataSource implements AgroalDataSource {
             }
             return false;
         });
-        return connection;
+        return Jdbc.createProxy(Connection.class, (self, method, args) -> switch (method.getName()) {
+            case "abort" -> abort(connection);
+            case "equals" -> self == args[0] || connection == args[0];
+            default -> Jdbc.forward(connection, method, args);
+        });
+    }
+
+    /** Agroal would only mark its wrapper as closed, and keep the session with its locks. */
+    private Void abort(ConnectionWrapper connection) throws SQLException {
+        if (!connection.isClosed()) {
+            pool.discard(connection.getHandler());
+            connection.close();
+        }
+        return null;
     }
 
     String name() {
@@ -133,7 +151,9 @@ final class PoolDataSource implements AgroalDataSource {
         long limit = ACQUISITION_TIMEOUT.toNanos();
         try {
             long wait = Math.min(limit, transactionNanos);
-            if (holdsAnother ? !acquirePermitOrReserve(wait) : !permits.tryAcquire(wait, TimeUnit.NANOSECONDS)) {
+            if (Thread.currentThread().isInterrupted() && permits.tryAcquire()) { // it need not wait
+                return;
+            } else if (holdsAnother ? !acquirePermitOrReserve(wait) : !permits.tryAcquire(wait, TimeUnit.NANOSECONDS)) {
                 throw new SQLTransientConnectionException("all " + maxSize + " connections of " + name + " were in use "
                         + (transactionNanos < limit ? "until the transaction timed out"
                                 : "for " + ACQUISITION_TIMEOUT.toSeconds() + " s"));

@@ -12,10 +12,13 @@ import assent.jta.internal.LatestReads;
 import assent.jta.internal.ServerWrites;
 import assent.jta.internal.StatementWatch;
 import assent.jta.internal.WriteRule;
+import java.io.IOException;
 import java.lang.System.Logger.Level;
+import java.lang.reflect.Field;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
+import java.net.Socket;
 import java.sql.Array;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
@@ -161,6 +164,11 @@ final class Session implements InvocationHandler {
         return catalog;
     }
 
+    /** PostgreSQL's setting, which is {@code none} for the role of the login. */
+    String initialRole() {
+        return role;
+    }
+
     /** MariaDB and MySQL: the server's id of this session. */
     long connectionId() {
         return connectionId;
@@ -274,6 +282,25 @@ final class Session implements InvocationHandler {
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         }
+        closeMariadbSocket();
+    }
+
+    /** That driver's {@code abort()} of an XA connection waits for the thread that is reading from it. */
+    private void closeMariadbSocket() {
+        try {
+            if (isMariadbDriver()) {
+                Object client = driver.getClass().getMethod("getClient").invoke(driver);
+                Field socket = client.getClass().getDeclaredField("socket");
+                socket.setAccessible(true);
+                ((Socket) socket.get(client)).close();
+            }
+        } catch (ReflectiveOperationException | IOException | RuntimeException e) {
+            AssentJta.LOG.log(Level.DEBUG, "Cannot close the socket of a connection", e);
+        }
+    }
+
+    private boolean isMariadbDriver() {
+        return driver.getClass().getName().equals("org.mariadb.jdbc.Connection");
     }
 
     @Override
@@ -546,7 +573,9 @@ final class Session implements InvocationHandler {
             }
         }
         Statement statement = running;
-        if (statement != null) {
+        if (isMariadbDriver()) { // also reaches a fetch
+            driver.getClass().getMethod("cancelCurrentQuery").invoke(driver);
+        } else if (statement != null) {
             statement.cancel();
         }
     }

@@ -1,6 +1,7 @@
 package assent.jta;
 
 import assent.client.internal.OwnSql;
+import assent.client.internal.Warnings;
 import assent.jta.internal.Doubt;
 import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.Jdbc;
@@ -21,6 +22,9 @@ final class StepChecks {
     private static final Pattern SETTING = Pattern.compile(Jdbc.LEADING
             + "(?:set\\s+(?:local\\s+|session\\s+)?(?:@\\w|(?!pg_|hnsw|ivfflat|auto_explain)\\w+\\.)"
             + "|select\\s+set_config\\s*\\(\\s*(?:\\?|'\\w+\\.))");
+    private static final Pattern SETS_ISOLATION = Pattern.compile(Jdbc.LEADING
+            + "set\\s+(?:session\\s+|@@(?:session\\.)?)?(?:transaction\\s+isolation|(?:tx|transaction)_isolation)\\b");
+    private static final String FOREIGN_KEY_VIOLATION = "23503";
 
     private final AssentJta jta;
     private final Session session;
@@ -73,10 +77,24 @@ final class StepChecks {
             }
         }
         hasSetting = hasSetting || sql != null && OwnSql.find() == null && SETTING.matcher(sql).lookingAt();
+        if (session.isMysql() && error == null && sql != null && SETS_ISOLATION.matcher(sql).lookingAt()) {
+            jta.doubtPolicy().warn(DoubtfulWork.LOCKS, Refusal.NEVER, "a statement sets the isolation level at " + resource.name()
+                    + ", but the transaction has begun and keeps its level. Use the isolation of @Transactional");
+        }
         if (error != null && OwnSql.find() == null) {
             caught = error;
+            explainMissingRow(error);
         } else if (caught != null && sql != null && UNDOES.matcher(sql).lookingAt()) {
             caught = null;
+        }
+    }
+
+    private void explainMissingRow(SQLException error) {
+        LocalStep step = transaction.completion.step();
+        if (step != null && FOREIGN_KEY_VIOLATION.equals(error.getSQLState())
+                && step.listSuspended().stream().anyMatch(caller -> caller.completion.findLease(resource) != null)) {
+            Warnings.JTA.logOnce("A step violates a foreign key at {0}. It has a transaction of its own, and does not see the "
+                    + "rows that its caller has written. Write those in a step too", resource.name());
         }
     }
 

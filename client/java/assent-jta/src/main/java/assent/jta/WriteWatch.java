@@ -12,6 +12,7 @@ final class WriteWatch {
     private final Session session;
     private long baseline = -1;
     private boolean wrote;
+    private boolean hasUncountedStatement;
 
     WriteWatch(Session session) {
         this.session = session;
@@ -33,6 +34,12 @@ final class WriteWatch {
     /** Call it after a statement. */
     void noteResult(String sql, Object result) {
         wrote |= baseline < 0 && Jdbc.seemsToWrite(sql, result);
+        hasUncountedStatement |= baseline < 0;
+    }
+
+    /** Only its text has said that such a statement was a read, although it may have called a function. */
+    boolean hasUncountedStatement() {
+        return hasUncountedStatement;
     }
 
     /** The writes of {@code work} are not the application's. */

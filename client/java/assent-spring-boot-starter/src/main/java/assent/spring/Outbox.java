@@ -12,10 +12,13 @@ import assent.spring.web.SpringInternals;
 import jakarta.transaction.Status;
 import jakarta.transaction.Synchronization;
 import java.lang.System.Logger.Level;
+import java.nio.ByteBuffer;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.HashSet;
 import java.util.IdentityHashMap;
 import java.util.Map;
+import java.util.Set;
 import java.util.function.Function;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.SmartInitializingSingleton;
@@ -54,7 +57,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     private final JdbcTemplate jdbc;
     private final DoubtPolicy doubts = new DoubtPolicy(LOG);
     private final PayloadCheck payloads = new PayloadCheck(doubts);
-    /** By connection holder, the hooks of a transaction within which another manager has begun one. */
+    /** The hooks of the transactions within which another has begun, by their connection holder if it is still bound. */
     private final ThreadLocal<Map<Object, Hooks>> suspended = ThreadLocal.withInitial(IdentityHashMap::new);
     private volatile ApplicationContext context;
     /** Of another vendor, which enlists connections by itself. */
@@ -118,8 +121,21 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         Step sent = parent == null ? step : step.option("parent", parent);
         String xid = jdbc.execute((ConnectionCallback<String>) proxy -> hooks.batch.sendWithKey(unwrap(proxy), key, sent));
         hooks.watchLocks(key);
+        checkOrder(hooks, key);
         hooks.scheduleLastStep(jta);
         return xid;
+    }
+
+    /** A transaction within another one commits first, as a step does. */
+    private void checkOrder(Hooks hooks, Object key) {
+        Object name = key instanceof byte[] bytes ? ByteBuffer.wrap(bytes.clone()) : String.valueOf(key);
+        if (key != null && hooks.keys.add(name)
+                && suspended.get().values().stream().anyMatch(outer -> outer != hooks && !outer.completing
+                        && outer.keys.contains(name))) {
+            doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a step or new transaction sends a message "
+                    + "with a key that its caller has used. It commits first, so its message overtakes the caller's. Send both "
+                    + "in steps, or both in the caller");
+        }
     }
 
     /** The connection as the transaction has it, without the proxy of {@code JdbcTemplate}. */
@@ -214,6 +230,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         private boolean isLate = HAS_LISTENERS && OutboxCommits.hasEnded(dataSource);
         /** Whether its first send is known to precede the commit of its connection. */
         private final boolean isInTime = HAS_LISTENERS && OutboxCommits.isOpen(dataSource);
+        private final Set<Object> keys = new HashSet<>();
         private OutboxLocks locks;
         private boolean scheduled;
         /** Whether the JDBC manager's listener stamps the rows. */
@@ -226,9 +243,8 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
 
         @Override
         public void suspend() {
-            if (TransactionSynchronizationManager.getResource(dataSource) instanceof ConnectionHolder holder) {
-                suspended.get().put(holder, this);
-            }
+            Object resource = TransactionSynchronizationManager.getResource(dataSource);
+            suspended.get().put(resource instanceof ConnectionHolder ? resource : this, this);
         }
 
         @Override

@@ -1,0 +1,116 @@
+package assent.spring;
+
+import static assent.test.World.CLIENT;
+import static assent.test.World.MARIADB;
+import static assent.test.World.POSTGRESQL;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import assent.jta.AssentJta;
+import assent.test.World;
+import com.sun.net.httpserver.HttpServer;
+import jakarta.transaction.TransactionManager;
+import java.io.IOException;
+import java.net.InetSocketAddress;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.UUID;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.logging.Level;
+import java.util.logging.Logger;
+import javax.sql.DataSource;
+import javax.sql.XADataSource;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.jta.JtaTransactionManager;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/** Work under JTA that could take effect in another order than the application's. */
+class OutboxOrderTest {
+    private final List<String> calls = new CopyOnWriteArrayList<>();
+    private final AssentJta jta = new AssentJta(CLIENT);
+    private final TransactionTemplate template = new TransactionTemplate(new JtaTransactionManager((TransactionManager) jta));
+    private final String key = UUID.randomUUID().toString();
+    private HttpServer receiver;
+    private String url;
+    private DataSource second;
+    private Outbox outbox;
+
+    @BeforeEach
+    void open() throws Exception {
+        receiver = startReceiver();
+        url = "http://127.0.0.1:" + receiver.getAddress().getPort();
+        outbox = new Outbox(CLIENT, "bank-a",
+                jta.dataSource("bank-a", World.observe(XADataSource.class, World.xa(POSTGRESQL), "a", calls::add), 2));
+        second = jta.dataSource("bank-b", World.observe(XADataSource.class, World.xa(MARIADB), "b", calls::add), 1);
+        template.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+    }
+
+    private static HttpServer startReceiver() throws IOException {
+        HttpServer server = HttpServer.create(new InetSocketAddress("127.0.0.1", 0), 0);
+        server.createContext("/", exchange -> {
+            try (exchange) {
+                exchange.sendResponseHeaders(200, -1);
+            }
+        });
+        server.start();
+        return server;
+    }
+
+    @AfterEach
+    void close() throws Exception {
+        jta.close();
+        World.awaitNoPreparedBranches();
+        World.await("the rows are drained", () -> World.sql(POSTGRESQL).queryForList(
+                "select 1 from pg_tables where tablename = 'assent_outbox'").isEmpty()
+                || World.sql(POSTGRESQL).queryForList("select 1 from assent_outbox where url = ?", url).isEmpty());
+        World.await("the key is drained", () -> CLIENT.get("/ordering-keys?orderingKey=" + key).path("keys").isEmpty());
+        receiver.stop(0);
+    }
+
+    private static String collectWarnings(String logger, Runnable work) {
+        List<Object> warnings = new ArrayList<>();
+        Logger log = Logger.getLogger(logger);
+        Level level = log.getLevel();
+        log.setLevel(Level.WARNING);
+        log.setFilter(entry -> entry.getParameters() == null || warnings.addAll(List.of(entry.getParameters())));
+        try {
+            work.run();
+        } finally {
+            log.setFilter(null);
+            log.setLevel(level);
+        }
+        return warnings.toString();
+    }
+
+    @Test
+    void theDatabaseWithAMessageCommitsLast() {
+        int account = World.openAccount(MARIADB);
+        template.executeWithoutResult(status -> {
+            outbox.send(url, key, 1);
+            World.add(second, account, 1);
+        });
+        assertEquals(List.of("before b commit", "before a commit"),
+                calls.stream().filter(call -> call.matches("before . commit")).toList());
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void aMessageThatOvertakesThatOfItsCallerCausesAWarning(boolean hasSameKey) {
+        assertEquals(hasSameKey, collectWarnings("assent.spring", () -> template.executeWithoutResult(outer -> {
+            outbox.send(url, hasSameKey ? key : null, 1);
+            template.executeWithoutResult(inner -> outbox.send(url, key, 2));
+        })).contains("overtakes the caller's"));
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE", "session sql_notes = 1"})
+    void anIsolationLevelThatComesTooLateCausesAWarning(String setting) {
+        assertEquals(setting.contains("LEVEL"), collectWarnings("assent.jta", () -> template.executeWithoutResult(status ->
+                new JdbcTemplate(second).execute("SET " + setting))).contains("keeps its level"));
+    }
+}
