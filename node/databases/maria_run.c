@@ -199,14 +199,16 @@ static void prepared_run(struct mariadb *m)
 
 /* ---- lists ---- */
 
-/* Whatever the server's defaults are: a read leaves no snapshot open, COMMIT only commits, and a value that
- * does not fit is an error.  MariaDB's time limit would end the wait for a replica and report success. */
+/* Whatever the server's defaults are: a read sees only committed rows and leaves no snapshot open, COMMIT
+ * only commits, and a value that does not fit is an error.  MariaDB's time limit would end the wait for a replica and report success. */
 bool maria_define_session(struct mariadb *m)
 {
     static const char sql[] =
         "set autocommit = 1, completion_type = 0, "
         "/*M! max_statement_time = if(@@log_bin and @@rpl_semi_sync_master_enabled, 0, "
         "@@max_statement_time), */ "
+        "/*M! tx_isolation = replace(@@tx_isolation, 'UNCOMMITTED', 'COMMITTED'), */ "
+        "/*!80000 transaction_isolation = replace(@@transaction_isolation, 'UNCOMMITTED', 'COMMITTED'), */ "
         "sql_mode = concat_ws(',', nullif(@@sql_mode, ''), 'STRICT_TRANS_TABLES,ERROR_FOR_DIVISION_BY_ZERO')";
     return mysql_real_query(m->handle, sql, sizeof sql - 1) == 0 || maria_fail_conn(m);
 }

@@ -254,6 +254,7 @@ static void the_servers_defaults_do_not_change_the_session(void **state)
     world_exec("create table tiny (n tinyint primary key)");
     world_enrol("tiny");
     world_exec("set global sql_mode = '', global autocommit = 0, global completion_type = 'CHAIN'");
+    world_exec("set global transaction isolation level read uncommitted");
     world_reopen();
     for (int i = 0; i < 2; i++) /* on a new session, and on one that was reset */
         assert_int_equal(world_call(SM_OP_TRY, &overflow)->outcome, SM_OUTCOME_FAILURE);
@@ -262,6 +263,10 @@ static void the_servers_defaults_do_not_change_the_session(void **state)
     assert_int_equal(inspect(&at, 20000).evidence, DATABASES_PREPARED);
     expect_success(world_call(SM_OP_CONFIRM, &at), DATABASES_AS_DECIDED);
     assert_int_equal(world_number("select @@autocommit and @@completion_type = 'NO_CHAIN'"), 1);
+    assert_int_equal(world_number(world_mysql ? "select @@transaction_isolation = 'READ-COMMITTED'"
+                                              : "select @@tx_isolation = 'READ-COMMITTED'"),
+                     1);
+    world_exec("set global transaction isolation level repeatable read");
     world_exec("set global sql_mode = default, global autocommit = 1, global completion_type = default");
 }
 
