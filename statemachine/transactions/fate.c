@@ -100,8 +100,15 @@ struct sm_horizon sm_find_horizon(struct sm *sm)
 {
     struct store_txn *read = sm_read(sm);
     const int64_t oldest_us = txn_find_oldest_us(read, UINT32_MAX), kept_us = retention_us(read);
-    const int64_t age_us = oldest_us != 0 ? sm_time_us(sm) - oldest_us : 0;
-    return (struct sm_horizon){age_us > kept_us ? age_us : kept_us, names_load(read).draw, names_lost(read)};
+    const int64_t now_us = sm_time_us(sm), age_us = oldest_us != 0 ? now_us - oldest_us : 0;
+    const int64_t elapsed_us = age_us > kept_us ? age_us : kept_us;
+    struct apply query;
+    sm_begin_query(sm, &query);
+    /* The rows have wall time, which goes on while all nodes are down. */
+    const int64_t wall_us =
+        sm_wall_us(sm) - wall_of(query.wall, elapsed_us < now_us ? now_us - elapsed_us : now_us);
+    return (struct sm_horizon){wall_us > elapsed_us ? wall_us : elapsed_us, names_load(read).draw,
+                               names_lost(read)};
 }
 
 /* Of an id that leaves its xid out, only the index tells the namespace. */

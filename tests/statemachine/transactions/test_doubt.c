@@ -430,6 +430,19 @@ static void an_outcome_shows_on_the_parents_and_stays_until_it_is_reviewed(void 
     assert_int_equal(listed(h, "{}"), 0);
 }
 
+static void guard_rows_age_while_all_nodes_are_down(void **state)
+{
+    struct sm_harness *h = *state;
+    const int64_t day_us = 24 * 3600 * INT64_C(1000000);
+    h->walled = true;
+    name_cluster(h, 11, 1);
+    ok(h, COMMAND_TXN_BEGIN, "{'xid':'open','timeoutMs':0}");
+    pass_days(h, 10);
+    h->apart_us += 5 * day_us;
+    pass_days(h, 1);
+    assert_int_equal(sm_find_horizon(h->sm).age_us / day_us, 16);
+}
+
 static void guard_rows_are_needed_as_far_back_as_the_oldest_transaction(void **state)
 {
     struct sm_harness *h = *state;
@@ -651,6 +664,7 @@ int main(void)
         TEST(heuristic_and_unverified_outcomes_are_shown_listed_and_counted),
         TEST(below_level_11_an_outcome_stays_with_the_child),
         TEST(an_outcome_shows_on_the_parents_and_stays_until_it_is_reviewed),
+        TEST(guard_rows_age_while_all_nodes_are_down),
         TEST(guard_rows_are_needed_as_far_back_as_the_oldest_transaction),
         TEST(a_bulk_action_passes_over_nothing_that_lacks_evidence),
         TEST(a_parent_in_doubt_keeps_the_outcome_of_a_stopped_child),
