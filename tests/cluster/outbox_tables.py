@@ -292,6 +292,10 @@ def check_parents(w: World) -> None:
     assert not w.receiver.list_bodies("/child")
     w.cluster.call("POST", "/transaction/commit", {"xid": "commits"})
     w.expect("/child", "kept", "behind")
+    w.cluster.call("POST", "/transaction/waits/back", {"by": "ann", "reason": "a test"})
+    until(lambda: w.read_status("waits") == "ROLLED_BACK", "the saga has turned back")
+    w.run(w.insert("/late-command", 2, parent="waits", parent_branch="01"))  # as a row that is read late
+    w.expect("/late-command", 2)
 
 
 def check_prepared_parents(w: World) -> None:

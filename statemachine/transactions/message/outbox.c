@@ -102,14 +102,15 @@ static bool is_asynchronous(struct store_txn *store, struct assent_bytes xid, st
            plan.acknowledge_ms > 0;
 }
 
-enum sm_outbox_parent outbox_check_parent(struct store_txn *store, struct assent_bytes xid,
+enum sm_outbox_parent outbox_check_parent(struct store_txn *store, uint32_t level, struct assent_bytes xid,
                                           struct assent_bytes branch)
 {
     struct txn t;
     if (xid.size == 0 || !txn_load(store, xid, &t))
         return SM_PARENT_LOST;
     if (t.mode == TXN_MODE_MESSAGE || (t.status == TXN_COMMITTED && nest_final(store, &t)) ||
-        (t.mode == TXN_MODE_SAGA && txn_stands(&t) == TXN_RUNNING && is_asynchronous(store, xid, branch)))
+        (t.mode == TXN_MODE_SAGA && (txn_stands(&t) == TXN_RUNNING || level >= LEVEL_ASYNCHRONOUS_SENDS) &&
+         is_asynchronous(store, xid, branch)))
         return SM_PARENT_COMMITTED;
     return t.status == TXN_STOPPED       ? SM_PARENT_LOST
            : t.status == TXN_ROLLED_BACK ? SM_PARENT_ROLLED_BACK
@@ -120,7 +121,7 @@ bool outbox_await_parent(struct apply *a, struct assent_bytes xid, struct txn *t
 {
     const struct txn_callback c = txn_callback_load(a->txn, xid);
     struct report waiting = *r;
-    switch (c.parent.size > 0 ? outbox_check_parent(a->txn, c.parent, c.parent_branch)
+    switch (c.parent.size > 0 ? outbox_check_parent(a->txn, a->level, c.parent, c.parent_branch)
                               : SM_PARENT_COMMITTED) {
     case SM_PARENT_COMMITTED:
         return false;

@@ -24,8 +24,12 @@ int outbox_parse(struct apply *a, struct txn *t);
 int outbox_check_database(struct apply *a);
 /* Write the struct txn_callback of any new message that needs one, and record that it uses a resource. */
 void outbox_add(struct apply *a, struct assent_bytes xid, const struct txn *t);
+/* The message of an action with acknowledgeMs is delivered even if its saga has turned back meanwhile, so
+ * that its fate does not depend on when it is read. */
+#define LEVEL_ASYNCHRONOUS_SENDS 20
+
 /* As sm_outbox_check_parent(), for a stored xid. */
-enum sm_outbox_parent outbox_check_parent(struct store_txn *store, struct assent_bytes xid,
+enum sm_outbox_parent outbox_check_parent(struct store_txn *store, uint32_t level, struct assent_bytes xid,
                                           struct assent_bytes branch);
 /* The query has found that the sender committed.  False: the message is to be delivered.  Otherwise its
  * global transaction has not committed, and it is saved as waiting, rolled back or suspended. */

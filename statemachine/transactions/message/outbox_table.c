@@ -244,7 +244,7 @@ enum sm_outbox_parent sm_outbox_check_parent(struct sm *sm, const struct sm_outb
     struct store_key k;
     if (!move_serves_namespace(sm_read(sm), bytes_of(outbox->ns))) /* the other cluster may know it */
         return SM_PARENT_OPEN;
-    return outbox_check_parent(sm_read(sm), scope_xid(&k, outbox, xid), branch);
+    return outbox_check_parent(sm_read(sm), sm_level(sm), scope_xid(&k, outbox, xid), branch);
 }
 
 bool sm_outbox_find_restored(struct sm *sm, struct assent_bytes xid, struct sm_outbox *out)
