@@ -101,12 +101,12 @@ bool nest_kept(struct store_txn *store, const struct txn *t)
     return false;
 }
 
-bool nest_find_unfinished(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
-                          struct store_key *found)
+static bool find_unfinished(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                            bool below_stopped, struct store_key *found)
 {
     uint32_t n;
     bool has_found = false;
-    if (t->children == 0)
+    if (t->children == 0 || (t->status == TXN_STOPPED && !below_stopped))
         return false;
     struct store_key *list = children_of(store, xid, t, &n);
     for (uint32_t i = 0; i < n && !has_found; i++) {
@@ -115,11 +115,55 @@ bool nest_find_unfinished(struct store_txn *store, struct assent_bytes xid, cons
             continue;
         if (!txn_ended(child.status) && found != NULL)
             *found = list[i];
-        has_found =
-            !txn_ended(child.status) || nest_find_unfinished(store, key_bytes(&list[i]), &child, found);
+        has_found = !txn_ended(child.status) ||
+                    find_unfinished(store, key_bytes(&list[i]), &child, below_stopped, found);
     }
     free(list);
     return has_found;
+}
+
+bool nest_has_unfinished(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+{
+    return find_unfinished(store, xid, t, true, NULL);
+}
+
+bool nest_find_unfinished(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                          struct store_key *found)
+{
+    return find_unfinished(store, xid, t, false, found);
+}
+
+/* The outermost transaction that it reaches without passing a stopped one. */
+static struct store_key find_top(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+{
+    struct txn up;
+    struct store_key top = {.size = 0}, at = {.size = 0};
+    key_tail(&top, xid);
+    key_tail(&at, t->parent);
+    for (int depth = 0; at.size > 0 && depth <= NEST_DEPTH_MAX; depth++) {
+        if (!txn_load(store, key_bytes(&at), &up) || up.status == TXN_STOPPED)
+            break;
+        top = at;
+        key_init(&at);
+        key_tail(&at, up.parent);
+    }
+    return top;
+}
+
+static bool is_tree_open(struct store_txn *store, struct assent_bytes top)
+{
+    struct txn t;
+    return txn_load(store, top, &t) && (!txn_ended(t.status) || nest_find_unfinished(store, top, &t, NULL));
+}
+
+bool nest_is_retained(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    if (nest_kept(a->txn, t))
+        return true;
+    if (a->level < LEVEL_WHOLE_TREES || (t->children == 0 && t->parent.size == 0))
+        return false;
+    const struct store_key top = find_top(a->txn, xid, t);
+    return is_tree_open(a->txn, key_bytes(&top));
 }
 
 /* Is it decided for commit, and nobody around it can turn it back? */
@@ -169,11 +213,12 @@ static bool has_unfinished_step_owner(struct store_txn *store, const struct txn 
 }
 
 /* A saga that may still be turned back keeps none, because its siblings could wait for them. */
-bool nest_keeps_locks(struct apply *a, struct assent_bytes xid, const struct txn *t)
+bool nest_keeps_locks(struct apply *a, const struct txn *t)
 {
-    return a->level >= LEVEL_WHOLE_TREES && (t->children > 0 || t->parent.size > 0) &&
-           t->status != TXN_STOPPED && nest_final(a->txn, t) && freeze_count_load(a->txn, xid).rows > 0 &&
-           (nest_find_unfinished(a->txn, xid, t, NULL) || has_unfinished_step_owner(a->txn, t));
+    if (a->level < LEVEL_WHOLE_TREES || (t->children == 0 && t->parent.size == 0))
+        return false;
+    return t->status == TXN_COMMITTED ? nest_final(a->txn, t)
+                                      : t->status == TXN_ROLLED_BACK && has_unfinished_step_owner(a->txn, t);
 }
 
 static bool is_undecided(const struct txn *t)
@@ -404,68 +449,75 @@ static void raise_outcome(struct apply *a, struct assent_bytes xid, const struct
     txn_save(a, key_bytes(&at), &parent);
 }
 
-static void release_kept_locks(struct apply *a, struct assent_bytes xid, const struct txn *t)
+/* Go on with what has waited for ends within a tree, from this transaction down. */
+static void resume_tree(struct apply *a, struct assent_bytes xid, bool is_open)
 {
-    if (txn_ended(t->status) && !nest_keeps_locks(a, xid, t))
-        freeze_follow(a, xid, TXN_COMMITTING, t->status, false);
-}
-
-static void release_step_locks(struct apply *a, struct assent_bytes xid, const struct txn *t)
-{
-    uint32_t n;
-    if (!t->steps || t->children == 0)
+    struct txn t;
+    uint32_t n = 0;
+    if (!txn_load(a->txn, xid, &t))
         return;
-    struct store_key *list = children_of(a->txn, xid, t, &n);
-    for (uint32_t i = 0; i < n; i++) {
-        struct txn child;
-        if (txn_load(a->txn, key_bytes(&list[i]), &child) && child.steps) {
-            release_kept_locks(a, key_bytes(&list[i]), &child);
-            release_step_locks(a, key_bytes(&list[i]), &child);
-        }
-    }
+    const bool is_stopped = t.status == TXN_STOPPED;
+    struct store_key *list = t.children > 0 ? children_of(a->txn, xid, &t, &n) : NULL;
+    if (txn_ended(t.status) && !(is_open && nest_keeps_locks(a, &t)))
+        freeze_follow(a, xid, TXN_COMMITTING, t.status, false);
+    else if (phase_two_resume_confirms(a, xid, &t))
+        txn_save(a, xid, &t);
+    for (uint32_t i = 0; i < n; i++)
+        resume_tree(a, key_bytes(&list[i]), is_stopped ? is_tree_open(a->txn, key_bytes(&list[i])) : is_open);
     free(list);
 }
 
-/* The transaction has ended: go on with what its relatives have kept back for that. */
-static void resume_relatives(struct apply *a, struct assent_bytes xid, const struct txn *t)
+static bool is_queued(const struct nest_queue *q, struct assent_bytes xid)
 {
-    struct txn up;
-    struct store_key at;
-    release_step_locks(a, xid, t);
-    key_init(&at);
-    key_tail(&at, t->parent);
-    for (int depth = 0; at.size > 0 && depth <= NEST_DEPTH_MAX && txn_load(a->txn, key_bytes(&at), &up);
-         depth++) {
-        release_kept_locks(a, key_bytes(&at), &up);
-        if (phase_two_resume_confirms(a, key_bytes(&at), &up))
-            txn_save(a, key_bytes(&at), &up);
-        key_init(&at);
-        key_tail(&at, up.parent);
-    }
+    for (uint32_t i = q->n; i > 0; i--)
+        if (bytes_equal(key_bytes(&q->xids[i - 1]), xid))
+            return true;
+    return false;
 }
 
+/* The transaction has ended, for which locks or the confirms of steps may be waiting. */
+static void queue_tree(struct apply *a, struct assent_bytes xid, const struct txn *t,
+                       struct nest_queue *trees)
+{
+    const struct store_key top = find_top(a->txn, xid, t);
+    if (!is_queued(trees, key_bytes(&top)))
+        queue_put(trees, key_bytes(&top));
+}
+
+static void settle_moved(struct apply *a, struct assent_bytes xid, struct nest_queue *trees)
+{
+    struct txn t;
+    if (!txn_load(a->txn, xid, &t))
+        return;
+    raise_outcome(a, xid, &t);
+    account(a, xid, &t);
+    roll_back_step_owner(a, xid, &t);
+    if (a->level >= LEVEL_WHOLE_TREES && txn_ended(t.status))
+        queue_tree(a, xid, &t, trees);
+    if (t.children == 0)
+        return;
+    if (t.status == TXN_ROLLING_BACK && t.waits)
+        turn_children(a, xid, &t);
+    else if (is_final(a->txn, &t) || t.status == TXN_STOPPED)
+        commit_children(a, xid, &t, t.status != TXN_STOPPED);
+    else if (t.open_children == 0)
+        go_on(a, xid, &t);
+}
+
+/* A tree is walked once after all its moves, because a walk for each would take quadratic time. */
 void nest_settle(struct apply *a)
 {
-    struct nest_queue *q = a->nest;
-    for (; q->at < q->n; q->at++) {
-        struct txn t;
-        struct store_key xid = q->xids[q->at]; /* the queue moves in memory as it grows */
-        if (!txn_load(a->txn, key_bytes(&xid), &t))
-            continue;
-        raise_outcome(a, key_bytes(&xid), &t);
-        account(a, key_bytes(&xid), &t);
-        roll_back_step_owner(a, key_bytes(&xid), &t);
-        if (a->level >= LEVEL_WHOLE_TREES && txn_ended(t.status))
-            resume_relatives(a, key_bytes(&xid), &t);
-        if (t.children == 0)
-            continue;
-        if (t.status == TXN_ROLLING_BACK && t.waits)
-            turn_children(a, key_bytes(&xid), &t);
-        else if (is_final(a->txn, &t) || t.status == TXN_STOPPED)
-            commit_children(a, key_bytes(&xid), &t, t.status != TXN_STOPPED);
-        else if (t.open_children == 0)
-            go_on(a, key_bytes(&xid), &t);
+    struct nest_queue *q = a->nest, trees = {0};
+    while (q->at < q->n) {
+        for (; q->at < q->n; q->at++) {
+            const struct store_key xid = q->xids[q->at]; /* the queue moves in memory as it grows */
+            settle_moved(a, key_bytes(&xid), &trees);
+        }
+        for (uint32_t i = 0; i < trees.n; i++)
+            resume_tree(a, key_bytes(&trees.xids[i]), is_tree_open(a->txn, key_bytes(&trees.xids[i])));
+        trees.n = 0;
     }
+    nest_queue_close(&trees);
     q->n = q->at = 0;
 }
 

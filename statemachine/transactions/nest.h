@@ -20,8 +20,8 @@
  *             ROLLED_BACK or STOPPED, so the leaves are undone first, level by level.  Only its
  *             prepared branches are rolled back at once
  *   decided   when nobody around it can turn it back any more, its waiting children become
- *             COMMITTING, and so on down.  Its status does not wait for their ends, but its locks and
- *             the confirms of its steps do
+ *             COMMITTING, and so on down.  Its status does not wait for their ends, but the confirms of
+ *             its steps do, and the locks of all that have committed
  *   stopped   by an operator: its children are left alone.  One that waits for it may from then on
  *             be committed or rolled back by itself
  *
@@ -78,11 +78,17 @@ bool nest_final(struct store_txn *store, const struct txn *t);
 /* Has a transaction around it not ended?  Then its rows stay, to be turned back or
  * looked at. */
 bool nest_kept(struct store_txn *store, const struct txn *t);
-/* Has a transaction inside it, at any depth, not ended?  `found` gets the xid of one, and may be NULL. */
+/* Has a transaction inside it, at any depth, not ended? */
+bool nest_has_unfinished(struct store_txn *store, struct assent_bytes xid, const struct txn *t);
+/* Must the retention keep it for a relative that has not ended? */
+bool nest_is_retained(struct apply *a, struct assent_bytes xid, const struct txn *t);
+/* As nest_has_unfinished(), but those within a stopped transaction are on their own.  `found` gets the xid of
+ * one, and may be NULL. */
 bool nest_find_unfinished(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
                           struct store_key *found);
-/* Has it ended, although work that its locks protect has not: that of descendants, or its steps at their owner? */
-bool nest_keeps_locks(struct apply *a, struct assent_bytes xid, const struct txn *t);
+/* Do its locks outlast its end, until nest_settle() finds that its whole tree has ended, or after a rollback the
+ * owner of its steps? */
+bool nest_keeps_locks(struct apply *a, const struct txn *t);
 /* The transaction is removed: so are the rows that name its children, and the one that
  * names it. */
 void nest_forget(struct apply *a, struct assent_bytes xid, const struct txn *t);

@@ -132,25 +132,27 @@ void phase_two_await_children(struct apply *a, struct assent_bytes xid, struct t
         t->releases = all_put(a, xid, t, SM_OP_CANCEL, a->now_us, SELECT_RELEASED) > 0;
 }
 
-static bool has_confirmed_step(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+bool phase_two_may_hold_confirms(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     struct branch_plan plan;
+    if (a->level < LEVEL_WHOLE_TREES || t->order != TXN_PARALLEL)
+        return false;
     for (uint32_t i = 0; t->steps && i < t->branches; i++)
-        if (branch_plan_load_head(store, xid, i, &plan) && plan.is_step && plan.url[SM_OP_CONFIRM].size > 0)
+        if (branch_plan_load_head(a->txn, xid, i, &plan) && plan.is_step && plan.url[SM_OP_CONFIRM].size > 0)
             return true;
     return false;
 }
 
 bool phase_two_hold_confirms(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
-    if (a->level < LEVEL_WHOLE_TREES || t->status != TXN_COMMITTING || t->order != TXN_PARALLEL ||
-        !has_confirmed_step(a->txn, xid, t))
+    if (t->status != TXN_COMMITTING || !phase_two_may_hold_confirms(a, xid, t))
         return false;
     t->releases = true;
-    const uint32_t released = all_put(a, xid, t, SM_OP_CONFIRM, a->now_us, SELECT_RELEASED);
+    const uint32_t released = all_put(a, xid, t, SM_OP_CONFIRM, phase_two_due_us(t), SELECT_RELEASED);
     t->releases = released > 0;
     t->waits = t->releases || nest_find_unfinished(a->txn, xid, t, NULL);
     t->cursor = t->waits ? t->pending - released : t->cursor;
+    t->delay_ms = t->waits ? t->delay_ms : 0;
     return t->waits;
 }
 
@@ -165,6 +167,7 @@ bool phase_two_resume_confirms(struct apply *a, struct assent_bytes xid, struct 
         return false;
     t->waits = false;
     t->cursor = 0;
+    t->delay_ms = 0; /* that was the application's time for the released ones */
     phase_two_begin(a, xid, t);
     return true;
 }

@@ -19,8 +19,10 @@ bool phase_two_is_released(const struct txn *t, const struct branch_plan *plan);
 bool phase_two_aside(const struct txn *t, const struct branch_plan *plan);
 /* It is decided for rollback and has children: make only the released branches due.  Does not save. */
 void phase_two_await_children(struct apply *a, struct assent_bytes xid, struct txn *t);
-/* It is decided.  If it confirms steps, which may read what its prepared branches and its descendants have
- * written, make only the released branches due.  False: nothing has changed.  Does not save. */
+/* Does it confirm steps?  Those may read what its prepared branches and its descendants have written. */
+bool phase_two_may_hold_confirms(struct apply *a, struct assent_bytes xid, const struct txn *t);
+/* It is decided.  If such confirms must wait, make only the released branches due, and return true.  Does not
+ * save. */
 bool phase_two_hold_confirms(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* Whether it is in that state.  The cursor then counts the calls that are held. */
 bool phase_two_holds_confirms(const struct txn *t);

@@ -11,10 +11,10 @@
 
 /* When txn_retention() should examine the transaction.  One that it would keep waits for another period, or
  * its new timer would be found and moved again without end. */
-static int64_t choose_due_us(const struct apply *a, const struct txn *t)
+static int64_t choose_due_us(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     const int64_t kept_us = retention_us(a->txn), due_us = t->finished_us + kept_us;
-    const bool stays = t->outcome != TXN_OUTCOME_NONE || nest_kept(a->txn, t) ||
+    const bool stays = t->outcome != TXN_OUTCOME_NONE || nest_is_retained(a, xid, t) ||
                        (!t->shrunk && archive_needs_time(a->txn, t->finished_us));
     return stays && due_us <= a->now_us ? a->now_us + kept_us : due_us;
 }
@@ -25,7 +25,7 @@ static void advance_timer(struct apply *a, const struct timer_row *timer)
     struct txn t;
     if (!txn_load(a->txn, xid, &t) || !txn_ended(t.status))
         return;
-    const int64_t due_us = choose_due_us(a, &t);
+    const int64_t due_us = choose_due_us(a, xid, &t);
     if (due_us >= timer->due_us)
         return;
     timer_clear(a->txn, timer->due_us, TIMER_RETENTION, xid);

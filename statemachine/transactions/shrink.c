@@ -213,7 +213,7 @@ bool txn_shrink(struct apply *a, struct assent_bytes xid, struct txn *t)
         if (t->status == TXN_STOPPED || t->outcome != TXN_OUTCOME_NONE || nest_kept(a->txn, t))
             return true;
         if (a->level >= LEVEL_OUTCOMES_STAY &&
-            nest_find_unfinished(a->txn, xid, t, NULL)) /* it may get their outcome */
+            nest_has_unfinished(a->txn, xid, t)) /* it may get their outcome */
             return true;
         shrink_head(a, xid, t);
     }

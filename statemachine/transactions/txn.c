@@ -145,7 +145,7 @@ void txn_save(struct apply *a, struct assent_bytes xid, struct txn *t)
         move_log_change(a, xid);
     const bool worse = a->level >= LEVEL_OUTCOMES_STAY && t->outcome > t->stored_outcome;
     t->stored_outcome = t->outcome;
-    freeze_follow(a, xid, t->stored, t->status, nest_keeps_locks(a, xid, t));
+    freeze_follow(a, xid, t->stored, t->status, t->stored != t->status && nest_keeps_locks(a, t));
     if (t->stored != t->status || (worse && t->outcome != TXN_OUTCOME_IN_DOUBT))
         nest_moved(a, xid, t);
     if (t->stored != t->status) {
@@ -393,7 +393,9 @@ int txn_commit(struct apply *a)
                                   TXN_COMMIT_RETRY_BASE_MS);
         if (rv != ASSENT_OK)
             return rv;
-        if (arg_present(a->command, TXN_COMMIT_FINISH_MS) && databases_only(a->txn, xid, &t))
+        if (arg_present(a->command, TXN_COMMIT_FINISH_MS) &&
+            (databases_only(a->txn, xid, &t) ||
+             (t.mode == TXN_MODE_XA && phase_two_may_hold_confirms(a, xid, &t))))
             t.delay_ms = arg_uint(a->command, TXN_COMMIT_FINISH_MS, 0);
         if (arg_bool(a->command, TXN_COMMIT_OVER, false))
             seata_over(a, xid, &t);
@@ -568,9 +570,8 @@ void txn_retention(struct apply *a, struct assent_bytes id)
         timer_set_removal(a, due_us, TIMER_RETENTION, key_bytes(&xid));
         return;
     }
-    if (nest_kept(a->txn, &t) || (a->level >= LEVEL_OUTCOMES_STAY && t.outcome != TXN_OUTCOME_NONE) ||
-        (a->level >= LEVEL_WHOLE_TREES && t.status != TXN_STOPPED &&
-         nest_find_unfinished(a->txn, key_bytes(&xid), &t, NULL))) {
+    if (nest_is_retained(a, key_bytes(&xid), &t) ||
+        (a->level >= LEVEL_OUTCOMES_STAY && t.outcome != TXN_OUTCOME_NONE)) {
         timer_set_removal(a, a->now_us + kept_us, TIMER_RETENTION, key_bytes(&xid));
         return;
     }

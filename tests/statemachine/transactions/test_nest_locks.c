@@ -73,6 +73,40 @@ static void stopping_the_descendant_releases_it(void **state)
     assert_non_null(strstr(sm_json(h), "\"outcome\":\"HEURISTIC\""));
 }
 
+/* The retention may remove the stopped one, after which no end below it would reach the holder. */
+static void stopping_a_transaction_in_between_releases_it(void **state)
+{
+    struct sm_harness *h = *state;
+    reach_level(h, 20);
+    begun(h, "p", "", "");
+    begun(h, "q", "p", BRANCH);
+    begun(h, "r", "q", BRANCH);
+    queue_behind(h, "p");
+    assert_int_equal(commit(h, "r"), ASSENT_OK);
+    assert_int_equal(commit(h, "q"), ASSENT_OK);
+    assert_int_equal(commit(h, "p"), ASSENT_OK);
+    ok(h, COMMAND_TXN_ACT, "{'xid':'q','act':'force','by':'ann','reason':'test'}");
+    assert_string_equal(request_lock(h, "next"), "GRANTED");
+}
+
+static void a_child_keeps_its_lock_for_its_parent_and_its_sibling(void **state)
+{
+    struct sm_harness *h = *state;
+    reach_level(h, 20);
+    begun(h, "p", "", BRANCH);
+    begun(h, "q", "p", "");
+    begun(h, "r", "p", BRANCH);
+    queue_behind(h, "q");
+    assert_int_equal(commit(h, "q"), ASSENT_OK);
+    assert_int_equal(commit(h, "r"), ASSENT_OK);
+    assert_int_equal(commit(h, "p"), ASSENT_OK);
+    assert_string_equal(request_lock(h, "next"), "WAITING");
+    report(h, "p", "b", CONFIRM, SUCCESS);
+    assert_string_equal(request_lock(h, "next"), "WAITING");
+    report(h, "r", "b", CONFIRM, SUCCESS);
+    assert_string_equal(request_lock(h, "next"), "GRANTED");
+}
+
 static void children_without_branches_delay_nothing(void **state)
 {
     struct sm_harness *h = *state;
@@ -141,6 +175,8 @@ int main(void)
         TEST(a_lock_lasts_until_the_descendants_have_committed),
         TEST(below_level_20_it_ends_with_its_holder),
         TEST(stopping_the_descendant_releases_it),
+        TEST(stopping_a_transaction_in_between_releases_it),
+        TEST(a_child_keeps_its_lock_for_its_parent_and_its_sibling),
         TEST(children_without_branches_delay_nothing),
         TEST(a_saga_keeps_its_lock_for_a_child),
         TEST(a_child_keeps_its_lock_until_its_step_is_compensated),

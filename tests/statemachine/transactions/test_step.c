@@ -179,6 +179,29 @@ static void held_confirms_follow_a_pause_or_a_skip_in_their_order(void **state)
     stands(h, "r", "COMMITTED");
 }
 
+static bool has_due_work(struct sm_harness *h)
+{
+    struct sm_work_cursor cursor = {0};
+    struct sm_work work;
+    sm_work_begin(h->sm, &cursor);
+    const bool is_due = sm_work_next(h->sm, &cursor, h->now_us, &work);
+    sm_work_end(h->sm, &cursor);
+    return is_due;
+}
+
+static void the_application_gets_its_time_for_the_branches_before_held_confirms(void **state)
+{
+    struct sm_harness *h = *state;
+    reach_level(h, 20);
+    begun(h, "p", "", PREPARED);
+    add_try(h, "p", "t1", "p");
+    ok(h, COMMAND_TXN_COMMIT, "{'xid':'p','finishMs':60000}");
+    assert_false(has_due_work(h));
+    ok(h, COMMAND_TXN_FINISHED, "{'xid':'p'}");
+    assert_string_equal(due(h), "p/t1:confirm");
+    assert_true(has_due_work(h));
+}
+
 static void a_child_with_steps_does_not_roll_back_alone(void **state)
 {
     struct sm_harness *h = *state;
@@ -351,6 +374,7 @@ int main(void)
         T(the_tries_of_one_service_are_confirmed_in_order),
         T(the_tries_of_different_services_are_confirmed_at_once),
         T(confirms_wait_for_prepared_branches_and_descendants),
+        T(the_application_gets_its_time_for_the_branches_before_held_confirms),
         T(held_confirms_follow_a_pause_or_a_skip_in_their_order),
         T(a_child_with_steps_does_not_roll_back_alone),
         T(a_saga_leaves_the_steps_to_its_child),
