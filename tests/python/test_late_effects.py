@@ -21,7 +21,7 @@ from test_propagation import KEY, for_services
 import assent
 import assent.requests
 import assent.sqlalchemy
-from assent import _local
+from assent import _commit_order, _local, _transaction
 from assent._blocking import run
 
 client, service, caller = test_propagation.client, test_propagation.service, test_propagation.caller
@@ -68,7 +68,9 @@ def test_the_leaders_own_row_does_not_prove_a_commit(assent_client, bank):
     bank.check(100, 100)
 
 
-def test_the_database_with_a_message_commits_last(assent_client, bank, receiver, monkeypatch):
+def test_the_database_with_a_message_commits_last(assent_client, bank, receiver, monkeypatch, caplog):
+    monkeypatch.setattr(_transaction, "FINISH_MS", 0)  # which every commit exceeds
+    monkeypatch.setattr(_commit_order, "warn_once", _commit_order.warn_once.__wrapped__)
     commit, order = _local.Local.commit, []
     monkeypatch.setattr(_local.Local, "commit", lambda local: order.append(local.database.HAS_SETTINGS) or commit(local))
     with test_outbox.open_session(bank.servers[0]) as session, assent_client.transaction(wait=90) as tx:
@@ -76,7 +78,7 @@ def test_the_database_with_a_message_commits_last(assent_client, bank, receiver,
         tx.join("mariadb", bank.connections[1])
         assent.Outbox(assent_client, "postgresql").send(session, receiver.url, 1)
         execute(bank.connections[1], bank.sql(25))
-    assert order[-2:] == [False, True]
+    assert order[-2:] == [False, True] and "may have overtaken other rows" in caplog.text
 
 
 @pytest.mark.parametrize("sql, report", [("SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE", "logged"),

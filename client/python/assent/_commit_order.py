@@ -26,6 +26,10 @@ UNDECIDED_READ = (
     "an AT branch at {} locks rows of {} without writing that table.  The lock does not wait for a transaction that "
     "holds the row, so the branch may rely on a value that is rolled back: update the row, or use the mode XA"
 )
+EARLY_MESSAGE = (
+    "a commit has taken so long that the leader may have committed its branches in any order, so its message may have "
+    "overtaken other rows: let the consumer fail if it misses a row"
+)
 SHARED = f"a shared lock at {{}} ends at the prepare, so its next holder misses the writes elsewhere: {REMEDY}"
 SNAPSHOT = (
     "a transaction locks a row in another database, and then reads {} from a snapshot that is older than the lock, so "
@@ -102,6 +106,13 @@ class CommitOrder:
     def must_await_requests(self) -> bool:
         has_early_message = self._has_writing_request and any(branch.has_message for branch in self.branches)
         return bool(self._locks_over_requests) or self.has_write_lock_over_request or has_early_message
+
+    def check_late_commit(self) -> None:
+        """The leader may have committed the branches in another order."""
+        if any(branch.has_message for branch in self.branches) and (
+            self._has_writing_request or len(self.branches) > 1
+        ):
+            warn_once(EARLY_MESSAGE)
 
     def check_early_commit(self) -> None:
         """The branches commit before the decision."""

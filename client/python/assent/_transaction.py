@@ -410,8 +410,9 @@ class BaseTransaction:
 
     async def _commit_branches(self) -> bool:
         """Return whether all have committed.  The leader commits the others."""
+        deadline = time.monotonic() + FINISH_MS / 1000
         if self._has_nested and self._commit_order.must_await_requests():
-            state = await await_descendants(self._transport, self.state, time.monotonic() + FINISH_MS / 1000)
+            state = await await_descendants(self._transport, self.state, deadline)
             self.state, self._has_nested = state, state is self.state
         committed = True
         for branch, _, local in self._committers:
@@ -421,6 +422,8 @@ class BaseTransaction:
                 write = log.info if read_error_code(error) == UNDEFINED_OBJECT else log.warning  # it was faster
                 write("the commit of branch %r of %r is left to the leader: %s", branch, self.xid, error)
                 committed = False
+        if time.monotonic() > deadline:
+            self._commit_order.check_late_commit()
         return committed
 
     async def _roll_back(self, cause: BaseException, wait: float) -> None:
