@@ -222,7 +222,7 @@ static void no_file_holds_what_was_sealed(void **state)
 
     /* a further key, without a restart */
     assert_int_equal(run("key", "new", key_file, said), 0);
-    all_read("\"newest\":2");
+    all_read("\"newest\":2}");
     assert_int_equal(submit(0, "/transaction/saga", saga("t0", port, SECRET), error), 200);
     assert_int_equal(submit(1, "/transaction/saga", saga("t0", port, "other"), error), 409);
     assert_int_equal(submit(1, "/transaction/saga?waitMs=9000", saga("u", port, SECRET), error), 200);
@@ -246,7 +246,7 @@ static void no_file_holds_what_was_sealed(void **state)
     assert_non_null(out);
     fprintf(out, "3 %0128d\n", 3);
     fclose(out);
-    all_read("\"newest\":3");
+    all_read("\"newest\":3}");
     answer_with(200);
     shows("w", "key 2, which it is sealed with, is not on this node");
     shows("w", "\"sealedWithKey\":2");
