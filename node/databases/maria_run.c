@@ -200,7 +200,8 @@ static void prepared_run(struct mariadb *m)
 /* ---- lists ---- */
 
 /* Whatever the server's defaults are: a read sees only committed rows and leaves no snapshot open, COMMIT
- * only commits, and a value that does not fit is an error.  MariaDB's time limit would end the wait for a replica and report success. */
+ * only commits, and a value that does not fit is an error.  MariaDB's time limit would end the wait for a
+ * replica and report success. */
 bool maria_define_session(struct mariadb *m)
 {
     static const char sql[] =

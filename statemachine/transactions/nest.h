@@ -25,11 +25,11 @@
  *   stopped   by an operator: its children are left alone.  One that waits for it may from then on
  *             be committed or rolled back by itself
  *
- * No deadlock is possible.  A child that waits (PREPARING) waits only for its parent's
- * decision, and a parent never waits for a child that waits: going forward it waits for
- * undecided children alone, which wait for nobody above them; going back nobody waits upward at
- * all, and what waits after the decision waits only for calls.  The parent must exist before its child begins and never changes, so the graph of who
- * waits for whom is a tree walked in one direction at a time.
+ * No deadlock is possible.  A child that waits (PREPARING) waits only for its parent's decision, and a
+ * parent never waits for a child that waits: going forward it waits for undecided children alone, which
+ * wait for nobody above them; going back nobody waits upward at all, and what waits after the decision
+ * waits only for calls.  The parent must exist before its child begins and never changes, so the graph of
+ * who waits for whom is a tree walked in one direction at a time.
  *
  * Freezes are another graph; freeze_wait.c searches both together, so a child that would wait
  * for what an ancestor has frozen, or a sibling that votes, is refused.
@@ -86,8 +86,8 @@ bool nest_is_retained(struct apply *a, struct assent_bytes xid, const struct txn
  * one, and may be NULL. */
 bool nest_find_unfinished(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
                           struct store_key *found);
-/* Do its locks outlast its end, until nest_settle() finds that its whole tree has ended, or after a rollback the
- * owner of its steps? */
+/* Do its locks outlast its end, until nest_settle() finds that its whole tree has ended, or after a
+ * rollback the owner of its steps? */
 bool nest_keeps_locks(struct apply *a, const struct txn *t);
 /* The transaction is removed: so are the rows that name its children, and the one that
  * names it. */

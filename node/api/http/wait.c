@@ -1,12 +1,11 @@
 /* ?waitMs=: a command of a transaction is answered when the transaction has ended, or after
  * that time.
  *
- * The happy path: the command's answer is kept, a watch on the node's events is set, and the
- * status is asked for; from then on every event that may be the end is a reason to ask again.
- * The watch is set before the first question, so nothing falls between.  After a commit it moves to each
- * nested transaction that has not ended.  The failures: the
- * command is refused (answered at once), the status cannot be read (the last answer that was is
- * given), the request's own time runs out (the same, before it does). */
+ * The happy path: the command's answer is kept, a watch on the node's events is set, and the status is
+ * asked for; from then on every event that may be the end is a reason to ask again. The watch is set before
+ * the first question, so nothing falls between.  After a commit it moves to each nested transaction that
+ * has not ended.  The failures: the command is refused (answered at once), the status cannot be read (the
+ * last answer that was is given), the request's own time runs out (the same, before it does). */
 #include "node/api/http/wait.h"
 
 #include <assert.h>
