@@ -30,16 +30,6 @@ static enum decision_kind find_kind(const struct txn *t, const struct decision *
     return d->kind;
 }
 
-/* Gives memory to free(). */
-static struct store_key *list_children(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
-                                       uint32_t *n)
-{
-    struct store_key *children = calloc(t->children + 1, sizeof *children);
-    assert(children != NULL);
-    *n = t->children > 0 ? nest_children(store, xid, children, t->children) : 0;
-    return children;
-}
-
 /* ---- what is needed ---- */
 
 /* No branch commits before the log has the decision, so an undecided transaction has something to show only
@@ -69,7 +59,7 @@ static void list_nested(struct store_txn *store, struct assent_bytes xid, const 
                         sm_subject_cb cb, void *data)
 {
     uint32_t n;
-    struct store_key *children = list_children(store, xid, t, &n);
+    struct store_key *children = nest_list_children(store, xid, t, &n);
     for (uint32_t i = 0; i < n; i++) {
         const struct sm_subject subject = {
             .xid = key_bytes(&children[i]), .nested = true, .around = around, .restored = true};
@@ -84,16 +74,12 @@ static void list_nested(struct store_txn *store, struct assent_bytes xid, const 
 }
 
 /* The lost cluster may have got its vote, and have committed the outermost transaction. */
-static void list_around(struct store_txn *store, const struct txn *t, sm_subject_cb cb, void *data)
+static void list_around(struct store_txn *store, struct assent_bytes own, const struct txn *t,
+                        sm_subject_cb cb, void *data)
 {
-    struct txn top = *t;
-    struct store_key xid = {.size = 0};
-    while (nest_inside(store, &top)) {
-        key_init(&xid);
-        key_tail(&xid, top.parent);
-        (void)txn_load(store, key_bytes(&xid), &top);
-    }
-    if (xid.size == 0)
+    struct txn top;
+    const struct store_key xid = nest_find_top(store, own, t);
+    if (!nest_inside(store, t) || !txn_load(store, key_bytes(&xid), &top))
         return;
     if (has_open_databases(&top))
         cb(data,
@@ -115,7 +101,7 @@ void decision_list_subjects(struct store_txn *store, struct assent_bytes xid, co
         return;
     list_nested(store, xid, t, false, cb, data);
     if (find_kind(t, d) == DECIDES_ROLLBACK)
-        list_around(store, t, cb, data);
+        list_around(store, xid, t, cb, data);
 }
 
 static const struct codec_node *find_evidence(const struct decision *d, struct assent_bytes xid)
@@ -205,7 +191,7 @@ static void inherit_outcomes(struct apply *a, struct assent_bytes xid, const str
                              struct decision_flag *flag)
 {
     uint32_t n;
-    struct store_key *children = list_children(a->txn, xid, t, &n);
+    struct store_key *children = nest_list_children(a->txn, xid, t, &n);
     for (uint32_t i = 0; i < n; i++) {
         const struct assent_bytes child_xid = key_bytes(&children[i]), name = scoped_name(child_xid, NULL);
         struct txn child;

@@ -65,12 +65,14 @@ uint32_t nest_children(struct store_txn *store, struct assent_bytes parent, stru
     return n;
 }
 
-/* The children of one level, in order of xid.  Gives memory to free(). */
-static struct store_key *children_of(struct store_txn *store, struct assent_bytes parent, const struct txn *t,
+struct store_key *nest_list_children(struct store_txn *store, struct assent_bytes parent, const struct txn *t,
                                      uint32_t *n)
 {
+    *n = 0;
+    if (t->children == 0)
+        return NULL;
     struct store_key *list = malloc(t->children * sizeof(*list));
-    assert(t->children > 0 && list != NULL);
+    assert(list != NULL);
     *n = nest_children(store, parent, list, t->children);
     return list;
 }
@@ -106,9 +108,9 @@ static bool find_unfinished(struct store_txn *store, struct assent_bytes xid, co
 {
     uint32_t n;
     bool has_found = false;
-    if (t->children == 0 || (t->status == TXN_STOPPED && !below_stopped))
+    if (t->status == TXN_STOPPED && !below_stopped)
         return false;
-    struct store_key *list = children_of(store, xid, t, &n);
+    struct store_key *list = nest_list_children(store, xid, t, &n);
     for (uint32_t i = 0; i < n && !has_found; i++) {
         struct txn child;
         if (!txn_load(store, key_bytes(&list[i]), &child))
@@ -133,8 +135,7 @@ bool nest_find_unfinished(struct store_txn *store, struct assent_bytes xid, cons
     return find_unfinished(store, xid, t, false, found);
 }
 
-/* The outermost transaction that it reaches without passing a stopped one. */
-static struct store_key find_top(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+struct store_key nest_find_top(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
 {
     struct txn up;
     struct store_key top = {.size = 0}, at = {.size = 0};
@@ -162,7 +163,7 @@ bool nest_is_retained(struct apply *a, struct assent_bytes xid, const struct txn
         return true;
     if (a->level < LEVEL_WHOLE_TREES || (t->children == 0 && t->parent.size == 0))
         return false;
-    const struct store_key top = find_top(a->txn, xid, t);
+    const struct store_key top = nest_find_top(a->txn, xid, t);
     return is_tree_open(a->txn, key_bytes(&top));
 }
 
@@ -326,7 +327,7 @@ static void go_on(struct apply *a, struct assent_bytes xid, struct txn *t)
 static void turn_children(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
     uint32_t n, open = 0;
-    struct store_key *list = children_of(a->txn, xid, t, &n);
+    struct store_key *list = nest_list_children(a->txn, xid, t, &n);
     for (uint32_t i = 0; i < n; i++) {
         struct assent_bytes child_xid = key_bytes(&list[i]);
         struct txn child;
@@ -393,7 +394,7 @@ static void tell_final(struct apply *a, struct assent_bytes parent, struct assen
 static void commit_children(struct apply *a, struct assent_bytes xid, const struct txn *t, bool votes)
 {
     uint32_t n;
-    struct store_key *list = children_of(a->txn, xid, t, &n);
+    struct store_key *list = nest_list_children(a->txn, xid, t, &n);
     for (uint32_t i = 0; i < n; i++) {
         struct txn child;
         if (!txn_load(a->txn, key_bytes(&list[i]), &child))
@@ -453,11 +454,11 @@ static void raise_outcome(struct apply *a, struct assent_bytes xid, const struct
 static void resume_tree(struct apply *a, struct assent_bytes xid, bool is_open)
 {
     struct txn t;
-    uint32_t n = 0;
+    uint32_t n;
     if (!txn_load(a->txn, xid, &t))
         return;
     const bool is_stopped = t.status == TXN_STOPPED;
-    struct store_key *list = t.children > 0 ? children_of(a->txn, xid, &t, &n) : NULL;
+    struct store_key *list = nest_list_children(a->txn, xid, &t, &n);
     if (txn_ended(t.status) && !(is_open && nest_keeps_locks(a, &t)))
         freeze_follow(a, xid, TXN_COMMITTING, t.status, false);
     else if (phase_two_resume_confirms(a, xid, &t))
@@ -479,7 +480,7 @@ static bool is_queued(const struct nest_queue *q, struct assent_bytes xid)
 static void queue_tree(struct apply *a, struct assent_bytes xid, const struct txn *t,
                        struct nest_queue *trees)
 {
-    const struct store_key top = find_top(a->txn, xid, t);
+    const struct store_key top = nest_find_top(a->txn, xid, t);
     if (!is_queued(trees, key_bytes(&top)))
         queue_put(trees, key_bytes(&top));
 }
@@ -526,14 +527,12 @@ void nest_settle(struct apply *a)
 void nest_forget(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     uint32_t n;
-    if (t->children > 0) {
-        struct store_key *list = children_of(a->txn, xid, t, &n);
-        for (uint32_t i = 0; i < n; i++) {
-            struct store_key k = child_key(xid, key_bytes(&list[i]));
-            usage_del(a->txn, STORE_TXNS, key_bytes(&k));
-        }
-        free(list);
+    struct store_key *list = nest_list_children(a->txn, xid, t, &n);
+    for (uint32_t i = 0; i < n; i++) {
+        struct store_key k = child_key(xid, key_bytes(&list[i]));
+        usage_del(a->txn, STORE_TXNS, key_bytes(&k));
     }
+    free(list);
     if (t->parent.size > 0) {
         struct store_key k = child_key(t->parent, xid);
         usage_del(a->txn, STORE_TXNS, key_bytes(&k));

@@ -70,6 +70,11 @@ void nest_settle(struct apply *a);
 
 /* Its children, up to `max`, in order of xid. */
 uint32_t nest_children(struct store_txn *store, struct assent_bytes xid, struct store_key *out, uint32_t max);
+/* All of them, in memory to free(). */
+struct store_key *nest_list_children(struct store_txn *store, struct assent_bytes parent, const struct txn *t,
+                                     uint32_t *n);
+/* The outermost transaction that it reaches without passing a stopped one. */
+struct store_key nest_find_top(struct store_txn *store, struct assent_bytes xid, const struct txn *t);
 /* Is the transaction inside another one whose decision counts? */
 bool nest_inside(struct store_txn *store, const struct txn *t);
 /* Has it ended, and can nobody around it turn it back?  A COMMITTED saga tells again when this
