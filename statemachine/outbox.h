@@ -49,10 +49,20 @@ bool sm_outbox_find_restored(struct sm *sm, struct assent_bytes xid, struct sm_o
 
 /* The global transaction in whose `branch` a row was written.  LOST: it is unknown, or an operator has
  * stopped it.  One that cannot roll back counts as COMMITTED, and so does one whose branch waits for an
- * acknowledgement, which may depend on the message. */
+ * acknowledgement, which may depend on the message.  It is OPEN until the commit of its whole tree is visible.
+ *
+ * If `xid` is NULL, `branch` is the xid of the XA transaction that has committed the row, or empty.  Only that
+ * wait applies then, because a commit in one phase is unknown to the cluster.
+ *
+ * `last` saves walking a tree for each of its rows.  Zero it whenever the state may have changed. */
 enum sm_outbox_parent { SM_PARENT_OPEN, SM_PARENT_COMMITTED, SM_PARENT_ROLLED_BACK, SM_PARENT_LOST };
+struct sm_outbox_tree {
+    uint64_t hash;
+    bool is_committing;
+};
 enum sm_outbox_parent sm_outbox_check_parent(struct sm *sm, const struct sm_outbox *outbox,
-                                             struct assent_bytes xid, struct assent_bytes branch);
+                                             struct assent_bytes xid, struct assent_bytes branch,
+                                             struct sm_outbox_tree *last);
 
 /* As sm_outbox_next(), among the outboxes that this COMMAND_RESOURCE_REMOVE would unregister. */
 bool sm_outbox_next_removed(struct sm *sm, struct assent_bytes command, struct sm_outbox *outbox);

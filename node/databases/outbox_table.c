@@ -46,8 +46,8 @@
     "(select state, xid, position, " detail ", parent_branch from " IN_ORDER state " and position > " after  \
     " order by position limit {#3})"
 #define LIST(state)                                                                                          \
-    "(select xid, position, state, left(url, 2048), ordering_key, parent, error, " AGE_MS                    \
-    ", (select count(*) " SAME_KEY "p.state = 'held') from " IN_ORDER state                                  \
+    "(select xid, position, state, left(url, 2048), ordering_key, coalesce(parent, parent_branch), "         \
+    "error, " AGE_MS ", (select count(*) " SAME_KEY "p.state = 'held') from " IN_ORDER state                 \
     " and position > {#0} order by position limit {#1})"
 #define COUNTED(statement)                                                                                   \
     "{pg:with changed as (|}" statement "{pg: returning 1) select count(*) from changed|; select "           \
@@ -176,7 +176,8 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
         "ordering_key = nullif(coalesce({2}, ordering_key), ''), payload = coalesce({3}, payload), "
         "payload_bytes = case when coalesce({3}, '') = '' then payload_bytes end, "
         "headers = coalesce({4}, headers), options = coalesce({5}, options), "
-        "step_options = coalesce({6}, step_options), parent = nullif(coalesce({7}, parent), '') "
+        "step_options = coalesce({6}, step_options), parent = nullif(coalesce({7}, parent), ''), "
+        "parent_branch = case when coalesce({7}, '-') <> '' then parent_branch end "
         "where xid = {0} and concat(state) = 'parked'")},
     [OUTBOX_SKIP] = {COUNTED("delete from {table} where xid = {0} and concat(state) = 'parked'")},
     /* clang-format on */

@@ -6,6 +6,7 @@ import secrets
 import django.db
 import pytest
 import requests
+import servers
 import sqlalchemy
 import stacks
 import test_outbox
@@ -21,7 +22,6 @@ from test_propagation import KEY, for_services
 import assent
 import assent.requests
 import assent.sqlalchemy
-from assent import _commit_order, _local, _transaction
 from assent._blocking import run
 
 client, service, caller = test_propagation.client, test_propagation.service, test_propagation.caller
@@ -68,17 +68,46 @@ def test_the_leaders_own_row_does_not_prove_a_commit(assent_client, bank):
     bank.check(100, 100)
 
 
-def test_the_database_with_a_message_commits_last(assent_client, bank, receiver, monkeypatch, caplog):
-    monkeypatch.setattr(_transaction, "FINISH_MS", 0)  # which every commit exceeds
-    monkeypatch.setattr(_commit_order, "warn_once", _commit_order.warn_once.__wrapped__)
-    commit, order = _local.Local.commit, []
-    monkeypatch.setattr(_local.Local, "commit", lambda local: order.append(local.database.HAS_SETTINGS) or commit(local))
-    with test_outbox.open_session(bank.servers[0]) as session, assent_client.transaction(wait=90) as tx:
-        tx.join("postgresql", session)
-        tx.join("mariadb", bank.connections[1])
-        assent.Outbox(assent_client, "postgresql").send(session, receiver.url, 1)
-        execute(bank.connections[1], bank.sql(25))
-    assert order[-2:] == [False, True] and "may have overtaken other rows" in caplog.text
+def list_row_states(server, url):
+    with contextlib.closing(server.connect()) as observer:
+        return [row[0] for row in execute(observer, f"select state from assent_outbox where url = '{url}'")]
+
+
+@pytest.mark.parametrize("sender", ["outermost", "nested", "independent"])
+def test_a_message_waits_for_every_database_of_its_tree(assent_client, bank, receiver, sender):
+    child, outbox = secrets.token_hex(8), assent.Outbox(assent_client, "postgresql")
+    with test_outbox.open_session(bank.servers[0]) as session, assent_client.transaction(wait=0) as tx:
+        with assent_client.transaction(parent=tx.xid) if sender == "nested" else contextlib.nullcontext(tx) as own:
+            own.join("postgresql", session)
+            outbox.send(session, receiver.url, 1, independent=sender == "independent")
+        assent_client.request("POST", "transaction/begin", {"xid": child, "parent": tx.xid, "mode": "XA"})
+        prepare_credit(assent_client, bank, child)
+        assent_client.request("POST", "transaction/commit", {"xid": child, "prepared": True})
+    if sender != "independent":
+        until(lambda: list_row_states(bank.servers[0], receiver.url) == ["waiting"], "the row waits")
+        assert not receiver
+        bank.connections[1].close()
+    until(lambda: receiver == [1], "the message is delivered")
+    bank.connections[1].open and bank.connections[1].close()
+    assert assent_client.state(tx.xid, wait=90).status == "COMMITTED"
+    bank.check(100, 125)
+
+
+def test_a_message_follows_the_first_attempt_of_a_confirm_that_may_depend_on_it(assent_client, bank, receiver):
+    seen = []
+
+    def confirm(request):
+        if not seen:
+            until(lambda: list_row_states(bank.servers[0], receiver.url) == ["waiting"], "the row waits")
+            seen.append(list(receiver))
+        return (200 if receiver else 503), b""
+
+    with servers.serve(confirm) as url, test_outbox.open_session(bank.servers[0]) as session:
+        with assent_client.transaction(wait=90) as tx:
+            tx.join("postgresql", session)
+            assent.Outbox(assent_client, "postgresql").send(session, receiver.url, 1)
+            tx.register(confirm_url=url, cancel_url=url)
+    assert (tx.state.status, seen, receiver) == ("COMMITTED", [[]], [1])
 
 
 @pytest.mark.parametrize("sql, report", [("SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE", "logged"),

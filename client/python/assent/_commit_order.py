@@ -26,10 +26,6 @@ UNDECIDED_READ = (
     "an AT branch at {} locks rows of {} without writing that table.  The lock does not wait for a transaction that "
     "holds the row, so the branch may rely on a value that is rolled back: update the row, or use the mode XA"
 )
-EARLY_MESSAGE = (
-    "a commit has taken so long that the leader may have committed its branches in any order, so its message may have "
-    "overtaken other rows: let the consumer fail if it misses a row"
-)
 SHARED = f"a shared lock at {{}} ends at the prepare, so its next holder misses the writes elsewhere: {REMEDY}"
 SNAPSHOT = (
     "a transaction locks a row in another database, and then reads {} from a snapshot that is older than the lock, so "
@@ -42,7 +38,7 @@ class Locks:
 
     def __init__(self, order: "CommitOrder", resource: str, is_mysql: bool, has_snapshot: bool) -> None:
         self.resource = resource
-        self.has_locked = self.has_written = self.has_brief_lock = self.has_message = False
+        self.has_locked = self.has_written = self.has_brief_lock = False
         self.readers: set[Locks] = set()  # the branches that have read without a lock while this one held locks
         self._order, self._is_mysql, self._has_snapshot = order, is_mysql, has_snapshot
         self._has_read = self._is_behind_lock = False
@@ -104,15 +100,7 @@ class CommitOrder:
         self.has_write_lock_over_request |= any(branch.has_written for branch in self.branches)
 
     def must_await_requests(self) -> bool:
-        has_early_message = self._has_writing_request and any(branch.has_message for branch in self.branches)
-        return bool(self._locks_over_requests) or self.has_write_lock_over_request or has_early_message
-
-    def check_late_commit(self) -> None:
-        """The leader may have committed the branches in another order."""
-        if any(branch.has_message for branch in self.branches) and (
-            self._has_writing_request or len(self.branches) > 1
-        ):
-            warn_once(EARLY_MESSAGE)
+        return bool(self._locks_over_requests) or self.has_write_lock_over_request
 
     def check_early_commit(self) -> None:
         """The branches commit before the decision."""
@@ -134,7 +122,7 @@ class CommitOrder:
                 warn_once(NESTED.format(branch.resource))
             elif branch.has_brief_lock and (writes_elsewhere or self._has_writing_request):
                 warn_once(SHARED.format(branch.resource))
-        waiting, order = sorted(self.branches, key=lambda branch: (branch.has_locked, branch.has_message)), []
+        waiting, order = sorted(self.branches, key=lambda branch: branch.has_locked), []
         while waiting:
             index = next((index for index, branch in enumerate(waiting) if not branch.is_guarding(waiting)), None)
             if index is None and not is_nested:

@@ -171,6 +171,7 @@ class Local:
         self.missed = MissedRows()
         self.overwrites: Overwrites | None = None  # of a step or callback
         self._earlier_changes: int | None = None
+        self.xa_branch: Call | None = None
         self.is_at_branch = False
         self.parent: Call | None = None  # a global transaction that may undo this one after its commit
         self.before_commit: dict[object, Callable[[], Awaitable[None]]] = {}  # they follow all other statements

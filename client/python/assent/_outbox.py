@@ -351,7 +351,8 @@ class AsyncOutbox(BaseOutbox):
         if local := enlisted.get(id(sender.database.connection)):
             local.before_commit[pending] = pending.before_commit
         parent = None if is_independent else self._find_parent(sender.database)
-        if xid := await self._send_row(sender, pending, message, parent):
+        branch = None if is_independent or local is None else local.xa_branch
+        if xid := await self._send_row(sender, pending, message, parent or branch):
             return xid
         if "steps" in message.fields and parent is not None and not self._is_at_level_16:
             await self._find_table(sender)  # which asks for the level

@@ -51,6 +51,13 @@ class Denied(Exception):
     """The sender's account may not use the table.  The argument is the remedy."""
 
 
+def build_parent_columns(parent: Call | None) -> tuple[str | None, str | None]:
+    """The row of an XA branch is visible only after the decision, so it merely follows the other branches."""
+    if parent is None:
+        return None, None
+    return (None, parent.xid) if parent.op == "prepare" else (parent.xid, parent.branch)
+
+
 class Table(NamedTuple):
     """What the database's row in `assent_outboxes` says."""
 
@@ -73,8 +80,7 @@ class Table(NamedTuple):
             message.value if isinstance(message.value, bytes) else None,
             _json.encode(options) if options else None,
             _json.encode(message.step_fields) if message.step_fields else None,
-            parent and parent.xid,
-            parent and parent.branch,
+            *build_parent_columns(parent),
         )
         insert, owner = f"insert into {self.name} ({COLUMNS})", (self.namespace, self.xid_prefix)
         source = f"from {self.owners} where namespace = ? and xid_prefix = ?"

@@ -422,8 +422,6 @@ class BaseTransaction:
                 write = log.info if read_error_code(error) == UNDEFINED_OBJECT else log.warning  # it was faster
                 write("the commit of branch %r of %r is left to the leader: %s", branch, self.xid, error)
                 committed = False
-        if time.monotonic() > deadline:
-            self._commit_order.check_late_commit()
         return committed
 
     async def _roll_back(self, cause: BaseException, wait: float) -> None:
@@ -569,7 +567,9 @@ class AsyncTransaction(BaseTransaction):
         await check_kind(self._transport, resource, local.database)
         with outside():  # the framework's record of a branch ends with a rollback, which undoes nothing
             await local.begin(is_fenced=True, prepared_id=registered["preparedId"] if is_xa else "")
-        if not is_xa:
+        if is_xa:
+            local.xa_branch = self._make_call(registered["branch"], "prepare")
+        else:
             await local.database.enter_at(registered["preparedId"])
             local.parent, local.is_at_branch = self._make_call(registered["branch"], "try"), True
         await local.database.mark()

@@ -340,8 +340,6 @@ class TableUsage:
             return
         named = () if text.startswith("select") and ";" not in text else WRITE.findall(text)
         written = {table for table in named if not table.startswith("assent_")}
-        if self.locks is not None and "assent_outbox" in text:
-            self.locks.has_message = True
         if not written and ("assent_" in text or "pg_catalog." in text):
             return
         if tables._block.is_joined and tables._block.step is None and tables.policy != "allow":

@@ -120,13 +120,11 @@ static const struct entry *find_before(const struct relay_batch *batch, const st
 }
 
 /* Plan the change of a row that is not to be submitted now.  False: it is. */
-static bool set_aside(struct relay_table *t, const struct entry *entry, const struct assent_bytes *cells)
+static bool set_aside(struct relay_table *t, const struct entry *entry, const struct assent_bytes *cells,
+                      struct sm_outbox_tree *tree)
 {
-    const enum sm_outbox_parent parent =
-        cells[OUTBOX_PARENT].base != NULL
-            ? sm_outbox_check_parent(t->relay->node->sm, &t->table.stored, cells[OUTBOX_PARENT],
-                                     cells[OUTBOX_PARENT_BRANCH])
-            : SM_PARENT_COMMITTED;
+    const enum sm_outbox_parent parent = sm_outbox_check_parent(
+        t->relay->node->sm, &t->table.stored, cells[OUTBOX_PARENT], cells[OUTBOX_PARENT_BRANCH], tree);
     if (parent == SM_PARENT_ROLLED_BACK)
         (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_DELETED);
     else if (parent == SM_PARENT_OPEN)
@@ -142,6 +140,7 @@ void batch_submit(struct relay_table *t, const struct databases_answer *rows)
 {
     struct sm *sm = t->relay->node->sm;
     struct codec_writer command;
+    struct sm_outbox_tree tree = {0};
     if (!t->relay->node->ready) {
         relay_end_round(t, "this node does not lead any more");
         return;
@@ -164,7 +163,7 @@ void batch_submit(struct relay_table *t, const struct databases_answer *rows)
             (void)propose_row(t, entry, cells, NULL, &command); /* a repetition, unless it is refused */
         else if (before != NULL && !before->leads)
             t->more = true; /* it stays ready until the change of that row is written */
-        else if (!set_aside(t, entry, cells))
+        else if (!set_aside(t, entry, cells, &tree))
             entry->leads = propose_row(t, entry, cells, before, &command);
     }
     codec_writer_close(&command);

@@ -252,7 +252,8 @@ static void delete_delivered(struct relay_table *t)
 
 /* Returns `state` if the row stays as it is. */
 static enum outbox_state choose_next_state(struct relay_table *t, enum outbox_state state,
-                                           const struct databases_answer *answer, uint32_t row)
+                                           const struct databases_answer *answer, uint32_t row,
+                                           struct sm_outbox_tree *tree)
 {
     const char *xid = outbox_get_text(answer, row, SWEEP_XID);
     const char *detail = outbox_get_text(answer, row, SWEEP_DETAIL);
@@ -261,9 +262,10 @@ static enum outbox_state choose_next_state(struct relay_table *t, enum outbox_st
     const struct sm_outbox *stored = &t->table.stored;
     if (state == OUTBOX_HELD)
         return *detail != 0 ? state : OUTBOX_READY;
+    const struct assent_bytes parent = *detail != 0 ? bytes_of(detail) : (struct assent_bytes){NULL, 0};
     if (state == OUTBOX_WAITING)
-        return sm_outbox_check_parent(sm, stored, bytes_of(detail), branch) == SM_PARENT_OPEN ? state
-                                                                                              : OUTBOX_READY;
+        return sm_outbox_check_parent(sm, stored, parent, branch, tree) == SM_PARENT_OPEN ? state
+                                                                                          : OUTBOX_READY;
     if (strcmp(detail, stored->owner) != 0) {
         t->claimed = false; /* somebody else has worked on the table */
         return state;
@@ -287,6 +289,7 @@ static bool sweep_state(struct relay_table *t, const struct databases_answer *an
 {
     const enum outbox_state state = swept_states[which];
     const bool is_full = count_swept(answer, state) == RELAY_SWEEP_ROWS;
+    struct sm_outbox_tree tree = {0};
     if (state == OUTBOX_SUBMITTED && t->swept[which] == 0) {
         t->ended_us = is_full && t->n_changes > 0 ? t->written_us : sm_time_us(t->relay->node->sm);
         if (!is_full)
@@ -295,7 +298,7 @@ static bool sweep_state(struct relay_table *t, const struct databases_answer *an
     for (uint32_t row = 0; row < answer->rows; row++) {
         if (strcmp(outbox_get_text(answer, row, SWEEP_STATE), outbox_state_name(state)) != 0)
             continue;
-        const enum outbox_state next = choose_next_state(t, state, answer, row);
+        const enum outbox_state next = choose_next_state(t, state, answer, row, &tree);
         if (next != state)
             (void)round_add_change(t, outbox_get_text(answer, row, SWEEP_XID), state, next);
         t->swept[which] =

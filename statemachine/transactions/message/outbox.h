@@ -28,7 +28,7 @@ void outbox_add(struct apply *a, struct assent_bytes xid, const struct txn *t);
  * that its fate does not depend on when it is read. */
 #define LEVEL_ASYNCHRONOUS_SENDS 20
 
-/* As sm_outbox_check_parent(), for a stored xid. */
+/* As sm_outbox_check_parent(), for a stored xid and without the wait for its tree. */
 enum sm_outbox_parent outbox_check_parent(struct store_txn *store, uint32_t level, struct assent_bytes xid,
                                           struct assent_bytes branch);
 /* The query has found that the sender committed.  False: the message is to be delivered.  Otherwise its

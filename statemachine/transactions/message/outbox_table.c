@@ -13,6 +13,7 @@
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/message/outbox.h"
+#include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/whole.h"
 
 #define KEY_PREFIX  "outbox/"
@@ -238,13 +239,66 @@ enum sm_outbox_message sm_outbox_check_message(struct sm *sm, const struct sm_ou
     return t.finished_us <= time_us ? SM_MESSAGE_ENDED : SM_MESSAGE_ENDED_LATER;
 }
 
-enum sm_outbox_parent sm_outbox_check_parent(struct sm *sm, const struct sm_outbox *outbox,
-                                             struct assent_bytes xid, struct assent_bytes branch)
+enum { OPEN_DATABASE = 1, OPEN_SERVICE = 2, REPEATED_SERVICE = 4 };
+
+/* The kinds of branches that have yet to commit, in this transaction and below it. */
+static unsigned find_open_branches(struct store_txn *store, struct assent_bytes xid)
 {
+    struct txn t;
+    struct branch_plan plan;
+    struct branch_progress progress;
+    unsigned found = 0;
+    uint32_t n;
+    if (!txn_load(store, xid, &t) || t.status == TXN_STOPPED)
+        return 0;
+    const bool is_open = txn_two_phase(t.mode) && txn_stands(&t) == TXN_COMMITTING;
+    for (uint32_t i = 0; is_open && i < t.branches && branch_plan_load_head(store, xid, i, &plan); i++) {
+        branch_progress_load(store, xid, i, &t, &plan, &progress);
+        if (plan.url[SM_OP_CONFIRM].size == 0 || progress.status == BRANCH_CONFIRMED)
+            continue;
+        if (database_has(&plan) && t.mode == TXN_MODE_XA)
+            return OPEN_DATABASE;
+        if (!database_has(&plan)) /* the rows of AT are visible already */
+            found |= progress.attempts > 0 ? REPEATED_SERVICE : OPEN_SERVICE;
+    }
+    struct store_key *children = nest_list_children(store, xid, &t, &n);
+    for (uint32_t i = 0; i < n && (found & OPEN_DATABASE) == 0; i++)
+        found |= find_open_branches(store, key_bytes(&children[i]));
+    free(children);
+    return found;
+}
+
+/* A confirm that has to be repeated may depend on the message, so the services are not waited for after that. */
+static bool is_tree_committing(struct store_txn *store, struct assent_bytes xid, struct sm_outbox_tree *last)
+{
+    struct txn t;
+    if (xid.size == 0 || !txn_load(store, xid, &t))
+        return false;
+    if (t.outcome == TXN_OUTCOME_IN_DOUBT) /* a restore has lost its decision */
+        return t.mode == TXN_MODE_XA && !txn_ended(t.status);
+    const struct store_key top = nest_find_top(store, xid, &t);
+    const uint64_t hash = XXH3_64bits(key_bytes(&top).base, top.size);
+    if (hash != last->hash) {
+        const unsigned found = find_open_branches(store, key_bytes(&top));
+        *last = (struct sm_outbox_tree){hash, (found & OPEN_DATABASE) != 0 || found == OPEN_SERVICE};
+    }
+    return last->is_committing;
+}
+
+enum sm_outbox_parent sm_outbox_check_parent(struct sm *sm, const struct sm_outbox *outbox,
+                                             struct assent_bytes xid, struct assent_bytes branch,
+                                             struct sm_outbox_tree *last)
+{
+    struct store_txn *store = sm_read(sm);
     struct store_key k;
-    if (!move_serves_namespace(sm_read(sm), bytes_of(outbox->ns))) /* the other cluster may know it */
+    if (xid.base == NULL && branch.size == 0)
+        return SM_PARENT_COMMITTED;
+    if (!move_serves_namespace(store, bytes_of(outbox->ns))) /* the other cluster may know it */
         return SM_PARENT_OPEN;
-    return outbox_check_parent(sm_read(sm), sm_level(sm), scope_xid(&k, outbox, xid), branch);
+    const struct assent_bytes stored = scope_xid(&k, outbox, xid.base != NULL ? xid : branch);
+    const enum sm_outbox_parent parent =
+        xid.base != NULL ? outbox_check_parent(store, sm_level(sm), stored, branch) : SM_PARENT_COMMITTED;
+    return parent == SM_PARENT_COMMITTED && is_tree_committing(store, stored, last) ? SM_PARENT_OPEN : parent;
 }
 
 bool sm_outbox_find_restored(struct sm *sm, struct assent_bytes xid, struct sm_outbox *out)

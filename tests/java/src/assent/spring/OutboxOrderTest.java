@@ -4,6 +4,7 @@ import static assent.test.World.CLIENT;
 import static assent.test.World.MARIADB;
 import static assent.test.World.POSTGRESQL;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.jta.AssentJta;
 import assent.test.World;
@@ -14,7 +15,6 @@ import java.net.InetSocketAddress;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.UUID;
-import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.logging.Level;
 import java.util.logging.Logger;
 import javax.sql.DataSource;
@@ -31,7 +31,8 @@ import org.springframework.transaction.support.TransactionTemplate;
 
 /** Work under JTA that could take effect in another order than the application's. */
 class OutboxOrderTest {
-    private final List<String> calls = new CopyOnWriteArrayList<>();
+    private Runnable beforeCommit = () -> { };
+    private boolean hasWaited;
     private final AssentJta jta = new AssentJta(CLIENT);
     private final TransactionTemplate template = new TransactionTemplate(new JtaTransactionManager((TransactionManager) jta));
     private final String key = UUID.randomUUID().toString();
@@ -44,9 +45,13 @@ class OutboxOrderTest {
     void open() throws Exception {
         receiver = startReceiver();
         url = "http://127.0.0.1:" + receiver.getAddress().getPort();
-        outbox = new Outbox(CLIENT, "bank-a",
-                jta.dataSource("bank-a", World.observe(XADataSource.class, World.xa(POSTGRESQL), "a", calls::add), 2));
-        second = jta.dataSource("bank-b", World.observe(XADataSource.class, World.xa(MARIADB), "b", calls::add), 1);
+        outbox = new Outbox(CLIENT, "bank-a", jta.dataSource("bank-a", World.xa(POSTGRESQL), 2));
+        second = jta.dataSource("bank-b", World.observe(XADataSource.class, World.xa(MARIADB), "b", call -> {
+            if (call.equals("before b commit")) { // the leader cannot commit a branch whose session is open
+                beforeCommit.run();
+                hasWaited = true;
+            }
+        }), 1);
         template.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
     }
 
@@ -88,14 +93,15 @@ class OutboxOrderTest {
     }
 
     @Test
-    void theDatabaseWithAMessageCommitsLast() {
+    void aMessageWaitsForTheOtherDatabase() {
         int account = World.openAccount(MARIADB);
+        beforeCommit = () -> World.await("the row waits", () -> !World.sql(POSTGRESQL).queryForList(
+                "select 1 from assent_outbox where url = ? and state = 'waiting'", url).isEmpty());
         template.executeWithoutResult(status -> {
             outbox.send(url, key, 1);
             World.add(second, account, 1);
         });
-        assertEquals(List.of("before b commit", "before a commit"),
-                calls.stream().filter(call -> call.matches("before . commit")).toList());
+        assertTrue(hasWaited);
     }
 
     @ParameterizedTest

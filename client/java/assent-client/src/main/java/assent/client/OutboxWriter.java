@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.XaTransaction;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
@@ -99,7 +100,8 @@ public final class OutboxWriter {
             lastConnection = connection;
             ordered |= key != null;
             String branch = call != null ? call.branch() : null;
-            String xid = sendRow(connection, message, parent, branch);
+            boolean isXa = parent == null && !message.isIndependent && connection.isWrapperFor(XaTransaction.class);
+            String xid = sendRow(connection, message, parent, isXa ? connection.unwrap(XaTransaction.class).xid() : branch);
             if (xid != null) {
                 return xid;
             }

@@ -109,11 +109,6 @@ final class Branch {
         return lease == null ? Integer.MAX_VALUE : lease.tables().rankLocks();
     }
 
-    /** Whether it has rows of an outbox, which are delivered once it has committed. */
-    boolean hasMessage() {
-        return lease != null && lease.hasMessage();
-    }
-
     /** Whether a failed commit has left nothing to commit. Drivers use the same errors for a lost connection. */
     boolean hasVanished() {
         try {

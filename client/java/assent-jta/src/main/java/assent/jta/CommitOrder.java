@@ -12,7 +12,7 @@ final class CommitOrder {
     /** Call it before the first prepare. If no order is safe, it warns, or throws if that is to be refused. */
     static List<Branch> arrange(List<Branch> writers, UnseenWrites unseen) {
         List<Branch> waiting = new ArrayList<>(writers);
-        waiting.sort(Comparator.comparing(Branch::rankForCommit).thenComparing(Branch::hasMessage));
+        waiting.sort(Comparator.comparing(Branch::rankForCommit));
         List<Branch> order = new ArrayList<>();
         while (!waiting.isEmpty() && waiting.get(0).lease != null) {
             Branch next = waiting.stream().filter(each -> each.lease != null && !guardsAny(each, waiting)).findFirst()

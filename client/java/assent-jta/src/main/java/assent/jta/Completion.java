@@ -3,7 +3,6 @@ package assent.jta;
 import assent.client.AssentClient;
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
-import assent.client.internal.Warnings;
 import assent.jta.Branch.Ending;
 import assent.jta.internal.EscapeLog;
 import assent.jta.internal.RequestCommits;
@@ -225,11 +224,10 @@ final class Completion {
                 registered.forEach(this::leaveToLeader);
             } else if (needsTwoPhases(writers)) {
                 decide();
-                if (children.mustCommitFirst() || children.hasWrites() && writers.stream().anyMatch(Branch::hasMessage)) {
+                if (children.mustCommitFirst()) {
                     children.awaitDescendants(decisionTime);
                 }
                 commitPrepared(order);
-                checkMessageOrder(writers, decisionTime);
             } else {
                 commitAlone(writers);
             }
@@ -259,15 +257,6 @@ final class Completion {
         if (!nested && children.hasCalls() && decided.path("nestedCount").asInt(1) > 0
                 && !children.awaitCommit(decisionTime).isEmpty()) {
             throw error(XAException.XA_HEURMIX, "was committed, but a resource of another service may have rolled back", null);
-        }
-    }
-
-    private void checkMessageOrder(List<Branch> writers, long decisionTime) {
-        if (Duration.ofNanos(System.nanoTime() - decisionTime).toMillis() > FINISH_MS
-                && (writers.size() > 1 || children.hasWrites()) && writers.stream().anyMatch(Branch::hasMessage)) {
-            Warnings.JTA.logOnce("The commit of {0} has taken more than {1} ms, after which the leader commits branches in any "
-                    + "order, so its message may have overtaken other rows. Let the consumer fail if it misses a row", xid,
-                    FINISH_MS);
         }
     }
 

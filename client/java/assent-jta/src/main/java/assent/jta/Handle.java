@@ -1,5 +1,6 @@
 package assent.jta;
 
+import assent.client.internal.XaTransaction;
 import assent.jta.internal.Framework;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.RouteCheck;
@@ -47,7 +48,9 @@ final class Handle implements InvocationHandler {
             return self == args[0];
         } else if (name.equals("unwrap") && args[0] == Framework.Tracked.class) {
             return self;
-        } else if (name.equals("isWrapperFor") && args[0] == Framework.Tracked.class) {
+        } else if (name.equals("unwrap") && args[0] == XaTransaction.class) {
+            return lease.identifyTransaction();
+        } else if (name.equals("isWrapperFor") && (args[0] == Framework.Tracked.class || args[0] == XaTransaction.class)) {
             return true;
         } else if (name.equals("setSavepoint") && lease.isKnownProduct()) {
             return execute("savepoint", new SqlSavepoint(SAVEPOINTS.incrementAndGet(), args == null ? null : (String) args[0]));

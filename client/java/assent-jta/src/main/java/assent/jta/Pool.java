@@ -2,6 +2,7 @@ package assent.jta;
 
 import assent.client.AssentException;
 import assent.client.internal.OwnSql;
+import assent.client.internal.XaTransaction;
 import assent.jta.internal.BulkInserts;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.Jdbc;
@@ -144,7 +145,6 @@ final class Pool {
         private boolean hadSchema;
         private String role;
         private boolean votedAsAt;
-        private boolean hasMessage;
         private String database;
         /** The application's statements have ended, and any further ones are this library's. */
         private boolean voting;
@@ -210,7 +210,6 @@ final class Pool {
 
         Object execute(String sql, Statement statement, Session.Execution<Object, Throwable> execution) throws Throwable {
             protect(sql);
-            hasMessage |= OwnSql.find() != null && sql != null && sql.contains("assent_outbox");
             Completion completion = transaction.completion;
             GlobalTransaction request = jta.unseenWrites().findSuspendedRequest(transaction);
             boolean mayDeadlock = request != null || completion.spansServices()
@@ -428,8 +427,8 @@ final class Pool {
             return !released && session.isMysql() && session.isUsed() && session.hasKeptChanges();
         }
 
-        boolean hasMessage() {
-            return hasMessage;
+        XaTransaction identifyTransaction() {
+            return new XaTransaction(transaction.completion.xid());
         }
 
         /** After it has voted as a reader. */
