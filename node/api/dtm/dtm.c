@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/codec/bytes.h"
 #include "node/api/dtm/dtm_private.h"
 
 /* A round of a saga is waited for so much longer than one call may take. */
@@ -269,6 +270,8 @@ static enum request_next submit_ended(struct request *r, const struct codec_node
         call->txn.type = type;
         return dtm_submit(r);
     }
+    if (now == DTM_STATUS_PREPARED && bytes_equal(text_of(data, "status"), bytes_of("SUSPENDED")))
+        return dtm_answer(r, DTM_UNAVAILABLE, "the transaction waits for an operator, and is not submitted");
     if (type == DTM_WORKFLOW)
         return workflow_ended(r, data);
     if (!submit_counts(r, type, was))

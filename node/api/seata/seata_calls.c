@@ -250,6 +250,28 @@ static bool goes_on(const struct seata_call *call, int64_t status)
     return status == SEATA_GLOBAL_ROLLBACKING || status == SEATA_GLOBAL_TIMEOUT_ROLLBACKING;
 }
 
+static bool is_rollback(int64_t status)
+{
+    return status == SEATA_GLOBAL_ROLLBACKING || status == SEATA_GLOBAL_ROLLBACK_RETRYING ||
+           status == SEATA_GLOBAL_ROLLBACKED || status == SEATA_GLOBAL_ROLLBACK_FAILED;
+}
+
+static bool is_timeout(int64_t status)
+{
+    return status == SEATA_GLOBAL_TIMEOUT_ROLLBACKING || status == SEATA_GLOBAL_TIMEOUT_ROLLBACK_RETRYING ||
+           status == SEATA_GLOBAL_TIMEOUT_ROLLBACKED || status == SEATA_GLOBAL_TIMEOUT_ROLLBACK_FAILED;
+}
+
+/* Clients take every status for a successful commit, except that recent ones reject Finished and the timeouts. */
+static int64_t translate_commit_status(struct seata_call *call, int64_t status)
+{
+    if (is_rollback(status))
+        status = SEATA_GLOBAL_FINISHED;
+    if (status == SEATA_GLOBAL_FINISHED || is_timeout(status))
+        call->exchange->silent |= call->exchange->connection->version < VERSION_REJECTS_FINISHED;
+    return status == SEATA_GLOBAL_ASYNC_COMMITTING ? SEATA_GLOBAL_COMMITTED : status;
+}
+
 static enum request_next decision_ended(struct seata_call *call, const struct codec_node *data)
 {
     struct request *r = &call->request;
@@ -272,8 +294,8 @@ static enum request_next decision_ended(struct seata_call *call, const struct co
             r->started_ms + (limit_ms > 2 * LOOK_EARLY_MS ? limit_ms - LOOK_EARLY_MS : limit_ms / 2);
         return seen != EVENT_SEEN_NOTHING ? look(call, true) : REQUEST_WATCH;
     }
-    const bool async = call->operation->type == SEATA_COMMIT && status == SEATA_GLOBAL_ASYNC_COMMITTING;
-    call->answer.status = async ? SEATA_GLOBAL_COMMITTED : status;
+    call->answer.status =
+        call->operation->type == SEATA_COMMIT ? translate_commit_status(call, status) : status;
     return REQUEST_ANSWERED;
 }
 

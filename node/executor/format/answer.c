@@ -15,6 +15,12 @@
 #define CODE_FAILURE (-32901)
 #define CODE_ONGOING (-32902)
 
+static bool has_member(struct assent_bytes object, const char *name)
+{
+    struct assent_bytes value;
+    return members_find(object, name, &value) && value.size > 0;
+}
+
 enum sm_outcome answer_jsonrpc(struct assent_bytes answer)
 {
     struct assent_bytes error, result, code;
@@ -22,6 +28,9 @@ enum sm_outcome answer_jsonrpc(struct assent_bytes answer)
     answer = members_trim(answer);
     if (!members_find(answer, "error", &error) || !members_find(answer, "result", &result))
         return SM_OUTCOME_ERROR;
+    if (error.size == 0 && result.size == 0 && !has_member(answer, "jsonrpc") &&
+        !has_member(answer, "dtm_result"))
+        return SM_OUTCOME_ERROR; /* such as a gateway's refusal; some servers omit a null result */
     if (error.size == 0 || bytes_equal(error, bytes_of("null")))
         return SM_OUTCOME_SUCCESS;
     if (!members_find(error, "code", &code) || code.size == 0 || code.size >= sizeof digits)

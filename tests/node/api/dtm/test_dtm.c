@@ -154,6 +154,19 @@ static void a_repeated_submit_goes_on_with_what_is_stored(void **state)
     expect_statuses("again2", "pp/submitted");
 }
 
+static void a_paused_transaction_is_not_submitted(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < sizeof modes / sizeof modes[0]; i++) {
+        char gid[32], path[128];
+        assert_true(bring(&modes[i], PREPARED, gid));
+        snprintf(path, sizeof path, "/api/v1/transaction/%s/pause", gid);
+        expect(http_call(&h, 0, "POST", path, NULL, "{\"by\":\"ann\",\"reason\":\"test\"}"), "pause", 200,
+               NULL);
+        expect(post(0, "submit", modes[i].prepare, gid), modes[i].name, 503, "operator");
+    }
+}
+
 static void the_stored_mode_counts(void **state)
 {
     (void)state;
@@ -307,6 +320,7 @@ int main(void)
         cmocka_unit_test(operators_stop_and_hurry),
         cmocka_unit_test(a_repeated_submit_goes_on_with_what_is_stored),
         cmocka_unit_test(the_stored_mode_counts),
+        cmocka_unit_test(a_paused_transaction_is_not_submitted),
         cmocka_unit_test(branches_are_there_once),
         cmocka_unit_test(what_makes_no_sense_is_500),
         cmocka_unit_test(any_text_is_a_gid),

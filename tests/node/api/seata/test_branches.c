@@ -197,6 +197,7 @@ static void a_branch_that_did_nothing_is_not_called(void **state)
         const struct seata_message report = {.type = SEATA_BRANCH_REPORT,
                                              .xid = bytes_of(xid),
                                              .branch_id = m->branch_id,
+                                             .branch_type = SEATA_XA,
                                              .branch_status = statuses[i]};
         assert_int_equal(peer_ask(&rm, &report)->result, SEATA_SUCCESS);
         assert_int_equal(peer_status(&tm, SEATA_ROLLBACK, xid), SEATA_GLOBAL_ROLLBACKED);

@@ -128,10 +128,28 @@ static void rollback_goes_backwards(void **state)
     decide(SEATA_ROLLBACK, xid);
     answer(&rm, SEATA_BRANCH_ROLLBACK, second, SEATA_BRANCH_ROLLBACK_RETRY);
     assert_int_equal(told(), SEATA_GLOBAL_ROLLBACK_RETRYING);
-    assert_int_equal(peer_status(&tm, SEATA_COMMIT, xid), SEATA_GLOBAL_ROLLBACK_RETRYING);
+    assert_int_equal(peer_status(&tm, SEATA_COMMIT, xid), SEATA_GLOBAL_FINISHED); /* which clients reject */
     answer(&rm, SEATA_BRANCH_ROLLBACK, second, SEATA_BRANCH_ROLLBACKED);
     answer(&rm, SEATA_BRANCH_ROLLBACK, first, SEATA_BRANCH_ROLLBACKED);
     becomes(xid, SEATA_GLOBAL_ROLLBACKED);
+}
+
+static void an_at_branch_whose_commit_has_failed_is_rolled_back(void **state)
+{
+    (void)state;
+    char xid[128];
+    peer_begin(&tm, 60000, xid);
+    const int64_t branch = enter(&rm, xid, SEATA_AT, "t:lost");
+    const struct seata_message report = {.type = SEATA_BRANCH_REPORT,
+                                         .xid = bytes_of(xid),
+                                         .branch_id = branch,
+                                         .branch_type = SEATA_AT,
+                                         .branch_status = SEATA_BRANCH_ONE_FAILED};
+    assert_int_equal(peer_ask(&rm, &report)->result, SEATA_SUCCESS);
+    decide(SEATA_ROLLBACK, xid);
+    answer(&rm, SEATA_BRANCH_ROLLBACK, branch, SEATA_BRANCH_ROLLBACKED);
+    assert_int_equal(told(), SEATA_GLOBAL_ROLLBACKED);
+    assert_int_equal(peer_status(&tm, SEATA_COMMIT, xid), SEATA_GLOBAL_FINISHED);
 }
 
 static void a_branch_that_cannot_be_rolled_back_keeps_its_rows(void **state)
@@ -294,6 +312,7 @@ int main(void)
         cmocka_unit_test(at_is_committed_before_its_branches_are_called),
         cmocka_unit_test(tcc_is_committed_when_its_branches_are),
         cmocka_unit_test(rollback_goes_backwards),
+        cmocka_unit_test(an_at_branch_whose_commit_has_failed_is_rolled_back),
         cmocka_unit_test(a_branch_that_cannot_be_rolled_back_keeps_its_rows),
         cmocka_unit_test(past_its_time_its_branches_are_rolled_back),
         cmocka_unit_test(a_saga_that_its_engine_has_ended_is_not_called),

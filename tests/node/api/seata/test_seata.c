@@ -200,7 +200,7 @@ static void a_commit_without_branches_is_done_at_once(void **state)
     assert_int_equal(peer_status(&p, SEATA_STATUS, xid), SEATA_GLOBAL_COMMITTED);
     peer_begin(&p, 60000, xid);
     assert_int_equal(peer_status(&p, SEATA_ROLLBACK, xid), SEATA_GLOBAL_ROLLBACKED);
-    assert_int_equal(peer_status(&p, SEATA_COMMIT, xid), SEATA_GLOBAL_ROLLBACKED);
+    assert_int_equal(peer_status(&p, SEATA_COMMIT, xid), SEATA_GLOBAL_FINISHED); /* which clients reject */
     peer_close(&p);
 }
 
