@@ -367,6 +367,8 @@ declare
     is_exact boolean;
     locks record;
 begin
+    -- In order, before its own row: the restores of several branches would otherwise deadlock.
+    perform from assent_at.branch g where g.xid = x and g.state = 1 order by g.branch for update;
     insert into assent_at.branch (xid, branch, state, token) values (x, b, 4, 0) on conflict do nothing;
     select g.state into s from assent_at.branch g where g.xid = x and g.branch = b for update;
     if s = 1 then
