@@ -10,6 +10,7 @@
 #include "common/planted.h"
 #include "statemachine/freeze/freeze.h"
 #include "statemachine/shared/usage.h"
+#include "statemachine/transactions/database.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/phase_two.h"
 #include "statemachine/transactions/saga/saga.h"
@@ -485,6 +486,57 @@ static void queue_tree(struct apply *a, struct assent_bytes xid, const struct tx
         queue_put(trees, key_bytes(&top));
 }
 
+/* Is a call of this kind under way for the rollback of `t`?  One to a database counts once it has failed. */
+static bool is_cancelling(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                          bool at_database)
+{
+    struct branch_plan plan;
+    struct branch_progress p;
+    if (txn_stands(t) != TXN_ROLLING_BACK || t->status == TXN_STOPPED)
+        return false;
+    if (t->mode == TXN_MODE_SAGA)
+        return !at_database && !t->waits;
+    for (uint32_t i = 0; i < t->branches && branch_plan_load_head(store, xid, i, &plan); i++) {
+        branch_progress_load(store, xid, i, t, &plan, &p);
+        if (p.status == BRANCH_CANCELLING && database_has(&plan) == at_database &&
+            (!at_database || p.errors > 0))
+            return true;
+    }
+    return false;
+}
+
+static bool is_cancelling_services(struct store_txn *store, struct assent_bytes xid)
+{
+    struct txn t;
+    uint32_t n;
+    if (!txn_load(store, xid, &t) || txn_ended(t.status))
+        return false;
+    bool found = is_cancelling(store, xid, &t, false);
+    struct store_key *list = nest_list_children(store, xid, &t, &n);
+    for (uint32_t i = 0; i < n && !found; i++)
+        found = is_cancelling_services(store, key_bytes(&list[i]));
+    free(list);
+    return found;
+}
+
+/* A row of an ancestor can keep a restore from succeeding, for example by a foreign key.  The ancestor's rows stay
+ * while a service below it, which may read them, is being called. */
+static void release_ancestors(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    struct txn up;
+    struct store_key at = {.size = 0};
+    if (a->level < LEVEL_BLOCKED_RESTORES || t->mode != TXN_MODE_AT || !is_cancelling(a->txn, xid, t, true))
+        return;
+    key_tail(&at, t->parent);
+    while (at.size > 0 && txn_load(a->txn, key_bytes(&at), &up) && up.status == TXN_ROLLING_BACK) {
+        if (up.mode == TXN_MODE_AT && !up.releases_at && !is_cancelling_services(a->txn, key_bytes(&at)) &&
+            phase_two_release_at(a, key_bytes(&at), &up))
+            txn_save(a, key_bytes(&at), &up);
+        key_init(&at);
+        key_tail(&at, up.parent);
+    }
+}
+
 static void settle_moved(struct apply *a, struct assent_bytes xid, struct nest_queue *trees)
 {
     struct txn t;
@@ -493,6 +545,7 @@ static void settle_moved(struct apply *a, struct assent_bytes xid, struct nest_q
     raise_outcome(a, xid, &t);
     account(a, xid, &t);
     roll_back_step_owner(a, xid, &t);
+    release_ancestors(a, xid, &t);
     if (a->level >= LEVEL_WHOLE_TREES && txn_ended(t.status))
         queue_tree(a, xid, &t, trees);
     if (t.children == 0)

@@ -18,7 +18,7 @@
  *             refused
  *   back      it turns its children back first.  Its own calls begin when all of them are
  *             ROLLED_BACK or STOPPED, so the leaves are undone first, level by level.  Only its
- *             prepared branches are rolled back at once
+ *             prepared branches are rolled back at once, and its AT branches if a restore below fails
  *   decided   when nobody around it can turn it back any more, its waiting children become
  *             COMMITTING, and so on down.  Its status does not wait for their ends, but the confirms of
  *             its steps do, and the locks of all that have committed
@@ -44,6 +44,8 @@
 
 /* Locks, confirms, the retention and an operator's settlement take all descendants into account. */
 #define LEVEL_WHOLE_TREES 20
+/* A failing AT restore lets those of the transactions around it begin. */
+#define LEVEL_BLOCKED_RESTORES 21
 /* Levels below the outermost transaction: what one walk upward reads. */
 #define NEST_DEPTH_MAX 16
 /* Transactions nested in one, at any depth: what one decision may move. */

@@ -57,9 +57,14 @@ static void due_put(struct apply *a, struct assent_bytes xid, const struct txn *
     branch_progress_put(a->txn, xid, i, t, &turn);
 }
 
+static bool is_at(const struct branch_plan *plan)
+{
+    return database_has(plan) && memcmp(plan->url[SM_OP_CONFIRM].base, "xa:", 3) != 0;
+}
+
 bool phase_two_is_released(const struct txn *t, const struct branch_plan *plan)
 {
-    return t->releases && database_has(plan) && memcmp(plan->url[SM_OP_CONFIRM].base, "xa:", 3) == 0;
+    return database_has(plan) && (is_at(plan) ? t->releases_at : t->releases);
 }
 
 bool phase_two_aside(const struct txn *t, const struct branch_plan *plan)
@@ -85,7 +90,7 @@ static void turn_put(struct apply *a, struct assent_bytes xid, struct txn *t, en
     struct branch_plan plan;
     for (;; i = goes_up(t) ? i + 1 : i - 1) {
         if (i >= t->branches) { /* what is pending was called at once */
-            assert(t->order == TXN_REGISTERED || t->steps || t->releases);
+            assert(t->order == TXN_REGISTERED || t->steps || t->releases || t->releases_at);
             t->cursor = t->branches;
             return;
         }
@@ -98,10 +103,12 @@ static void turn_put(struct apply *a, struct assent_bytes xid, struct txn *t, en
     due_put(a, xid, t, op, i, plan.name, due_us);
 }
 
-enum selection { SELECT_RELEASED, SELECT_ASIDE, SELECT_ALL };
+enum selection { SELECT_RELEASED, SELECT_AT, SELECT_ASIDE, SELECT_ALL };
 
 static bool is_selected(const struct txn *t, const struct branch_plan *plan, enum selection selection)
 {
+    if (selection == SELECT_AT)
+        return is_at(plan);
     if (phase_two_is_released(t, plan))
         return selection == SELECT_RELEASED;
     return selection == SELECT_ALL || (selection == SELECT_ASIDE && phase_two_aside(t, plan));
@@ -130,6 +137,14 @@ void phase_two_await_children(struct apply *a, struct assent_bytes xid, struct t
     t->releases = a->level >= LEVEL_STEPS;
     if (t->releases)
         t->releases = all_put(a, xid, t, SM_OP_CANCEL, a->now_us, SELECT_RELEASED) > 0;
+}
+
+bool phase_two_release_at(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    if (t->status != TXN_ROLLING_BACK || !t->waits || t->releases_at)
+        return false;
+    t->releases_at = all_put(a, xid, t, SM_OP_CANCEL, a->now_us, SELECT_AT) > 0;
+    return t->releases_at;
 }
 
 bool phase_two_may_hold_confirms(struct apply *a, struct assent_bytes xid, const struct txn *t)
@@ -179,7 +194,7 @@ void phase_two_begin(struct apply *a, struct assent_bytes xid, struct txn *t)
     assert(t->pending > 0);
     if (!txn_in_order(t)) {
         uint32_t planned = all_put(a, xid, t, op, due_us, SELECT_ALL);
-        assert(planned == t->pending || (t->releases && planned < t->pending));
+        assert(planned == t->pending || ((t->releases || t->releases_at) && planned < t->pending));
         return;
     }
     if (t->steps || (t->order == TXN_REGISTERED && op == SM_OP_CONFIRM))
@@ -239,6 +254,9 @@ void phase_two_report(struct apply *a, struct assent_bytes xid, struct txn *t, u
         p->next_due_us = a->now_us + branch_wait_us(t, plan, ordinal, p);
         p->error = r->error;
     }
+    if (a->level >= LEVEL_BLOCKED_RESTORES && r->outcome != SM_OUTCOME_SUCCESS && r->op == SM_OP_CANCEL &&
+        is_at(plan))
+        nest_moved(a, xid, t);
     p->error = txn_cut_error(a, p->error);
     /* A database of Seata's says so when it cannot take back what others have changed since. */
     const bool refused = r->outcome == SM_OUTCOME_FAILURE && seata_url_is(plan->url[r->op]);

@@ -114,6 +114,8 @@ bool try_ahead(struct store_txn *store, struct assent_bytes xid, const struct tx
     return false;
 }
 
+#define LEVEL_TRIES_GIVEN_UP 21
+
 /* The branch that was perhaps tried although the log says nothing of it; UINT32_MAX: there is none. */
 static uint32_t perhaps_tried(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
@@ -122,10 +124,13 @@ static uint32_t perhaps_tried(struct apply *a, struct assent_bytes xid, const st
     uint32_t next;
     if (a->level < LEVEL_TRIES_AHEAD || !try_ahead(a->txn, xid, t, &next))
         return UINT32_MAX;
-    bool there = branch_plan_load_head(a->txn, xid, t->cursor, &plan);
+    bool there = branch_plan_load(a->txn, xid, t->cursor, &plan);
     assert(there);
     branch_progress_load(a->txn, xid, t->cursor, t, &plan, &p);
-    return p.status == BRANCH_TRYING && database_of(plan.url[SM_OP_TRY]).size > 0 ? next : UINT32_MAX;
+    /* Errors do not prove that the try of an earlier leader has failed. */
+    const bool is_unknown =
+        p.status == BRANCH_TRYING || (a->level >= LEVEL_TRIES_GIVEN_UP && branch_given_up(&plan, &p));
+    return is_unknown && database_of(plan.url[SM_OP_TRY]).size > 0 ? next : UINT32_MAX;
 }
 
 void try_end(struct apply *a, struct assent_bytes xid, struct txn *t, bool back)

@@ -314,7 +314,7 @@ void txn_call_succeeded(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
     assert(t->pending > 0);
     t->pending--;
-    if (t->pending == 0 && !(t->waits && t->releases))
+    if (t->pending == 0 && !(t->waits && (t->releases || t->releases_at)))
         txn_finish(a, xid, t);
 }
 

@@ -135,6 +135,7 @@ struct txn {
     bool steps;               /* it owns declared steps, or one was registered through it: step.h */
     bool orders_confirms;     /* those of its steps run one at a time: step.h */
     bool releases;            /* its prepared branches are rolled back although it `waits` */
+    bool releases_at;         /* and so are its AT branches */
     bool outbox;              /* a message whose query goes to a registered database: outbox.h */
     bool default_owner;       /* `owner` is the application that sent the begin, which named none */
     bool asked;               /* to roll back, by the application: nothing went wrong */

@@ -28,6 +28,7 @@ enum {
 enum { TXN_HAS_ORDERING_KEY = 8, TXN_IS_OUTBOX = 16 }; /* in their place, in a head that has not shrunk */
 enum { TXN_HAS_STEPS = 32, TXN_RELEASES = 64, TXN_HAS_DEFAULT_OWNER = 128 }; /* likewise */
 enum { TXN_ORDERS_CONFIRMS = TXN_IS_OUTBOX }; /* with TXN_HAS_STEPS, which no message has */
+enum { TXN_RELEASES_AT = 1 }; /* in a further byte at the end, which is left out if it is zero */
 enum { SAGA_IS_CONCURRENT = 1, SAGA_HAS_EDGES = 2 };
 
 static void txn_key(struct store_key *k, struct assent_bytes xid, enum txn_row_kind kind)
@@ -239,7 +240,7 @@ struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t size)
                   (t->outbox ? TXN_IS_OUTBOX : 0) | (t->steps ? TXN_HAS_STEPS : 0) |
                   (t->orders_confirms ? TXN_ORDERS_CONFIRMS : 0) | (t->releases ? TXN_RELEASES : 0) |
                   (t->default_owner ? TXN_HAS_DEFAULT_OWNER : 0));
-    const bool tail = t->outcome != TXN_OUTCOME_NONE || flags != 0;
+    const bool tail = t->outcome != TXN_OUTCOME_NONE || flags != 0 || t->releases_at;
     if (t->tracestate.size > 0 || tail)
         row_put_bytes(&w, t->tracestate);
     if (tail) {
@@ -250,6 +251,8 @@ struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t size)
         row_put_bytes(&w, t->ordering_key);
         row_put_u64(&w, t->ordering_position);
     }
+    if (t->releases_at)
+        row_put_u8(&w, TXN_RELEASES_AT);
     return row_written(&w);
 }
 
@@ -326,6 +329,7 @@ void txn_decode(struct txn *t, struct assent_bytes value)
             t->ordering_key = row_take_bytes(&r);
             t->ordering_position = row_take_u64(&r);
         }
+        t->releases_at = r.size > 0 && (row_take_u8(&r) & TXN_RELEASES_AT) != 0;
     }
     assert(r.size == 0);
     assert(t->status > 0 && t->status < TXN_STATUS_NR);

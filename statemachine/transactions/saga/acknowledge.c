@@ -71,6 +71,8 @@ static int answer(struct apply *a, struct assent_bytes xid, const struct txn *t,
     return ASSENT_OK;
 }
 
+#define LEVEL_ACKNOWLEDGED_TOKENS 21
+
 /* What follows from an acknowledgement of a step that is under way.  `plan` is of before
  * the writes. */
 static void acknowledged(struct apply *a, struct assent_bytes xid, struct txn *t, uint32_t i,
@@ -94,6 +96,8 @@ static void acknowledged(struct apply *a, struct assent_bytes xid, struct txn *t
         struct branch_plan plan;
         bool there = branch_plan_load(a->txn, xid, i, &plan);
         assert(there);
+        if (a->level >= LEVEL_ACKNOWLEDGED_TOKENS) /* or the guard would repeat its refusal */
+            t->token = a->token;
         branch_move(p, BRANCH_EXECUTING);
         saga_step_again(a, xid, t, i, &plan, name, p, SM_OP_ACTION, false);
     } else {

@@ -108,6 +108,20 @@ static void a_failure_may_overtake_the_report(void **state)
     assert_int_equal(w.attempt, 1);
 }
 
+static void the_repetition_after_a_failure_has_a_larger_token(void **state)
+{
+    struct sm_harness *h = *state;
+    struct sm_work w;
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':21,'draw':258,'cluster':5,'incarnation':1,'wallUs':1}");
+    ok(h, COMMAND_SAGA_SUBMIT, "{'xid':'t','onFailure':'retry','steps':[" SLOW("1") "]}");
+    assert_true(pick(h, 0, &w));
+    const uint64_t first = w.token;
+    report(h, "01", ACTION, ONGOING);
+    assert_int_equal(acknowledge(h, "01", "failure"), ASSENT_OK);
+    assert_true(pick(h, 0, &w));
+    assert_true(w.token > first);
+}
+
 static void a_failed_step_waits_for_an_operator(void **state)
 {
     struct sm_harness *h = *state;
@@ -416,6 +430,7 @@ int main(void)
         T(a_plain_answer_needs_no_acknowledgement),
         T(an_acknowledgement_may_overtake_the_report),
         T(a_failure_may_overtake_the_report),
+        T(the_repetition_after_a_failure_has_a_larger_token),
         T(a_failed_step_waits_for_an_operator),
         T(no_word_in_time_waits_for_an_operator),
         T(a_late_word_counts_while_an_operator_thinks),

@@ -339,6 +339,22 @@ static void back_goes_what_may_have_been_tried_ahead(void **state)
     assert_string_equal(sm_text(h, "status"), "ROLLED_BACK");
 }
 
+static void a_try_that_is_given_up_cancels_the_next_database(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':21,'draw':258,'cluster':5,'incarnation':1,'wallUs':1}");
+    ok(h, COMMAND_BUSINESS_PUT,
+       "{'businessType':'move','mode':'AT','branches':["
+       "{'branch':'x','resource':'a','retryLimit':1,'statements':[{'sql':'x'}]},"
+       "{'branch':'y','resource':'b','statements':[{'sql':'y'}]}]}");
+    ok(h, COMMAND_BUSINESS_EXECUTE, "{'businessType':'move','xid':'t'}");
+    char args[128];
+    snprintf(args, sizeof args, "{'xid':'t','branch':'x','op':%d,'attempt':0,'success':false}", SM_OP_TRY);
+    ok(h, COMMAND_BRANCH_REPORT, args);
+    ask(h, QUERY_TXN, "{'xid':'t'}");
+    assert_string_equal(sm_text(h, "branches.1.status"), "CANCELLING");
+}
+
 /* Behind a try that has failed nobody was tried. */
 static void a_refusal_goes_back_alone(void **state)
 {
@@ -601,6 +617,7 @@ int main(void)
         CASE(tries_go_by_the_names_of_the_resources),
         CASE(back_goes_what_may_have_been_tried_ahead),
         CASE(a_refusal_goes_back_alone),
+        CASE(a_try_that_is_given_up_cancels_the_next_database),
         CASE(statements_that_could_not_be_executed_are_refused),
         CASE(the_bytes_of_statements_stay),
         CASE(the_application_may_finish_its_branches),

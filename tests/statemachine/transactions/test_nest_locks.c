@@ -167,6 +167,57 @@ static void a_root_is_retained_for_its_descendants(void **state)
     stands(h, "p", "");
 }
 
+#define AT_BRANCH "'mode':'AT','branches':[{'branch':'b','resource':'a'}]"
+
+/* The restore of "q" has failed, while the cancel of its sibling "s" is under way. */
+static void fail_nested_restore(struct sm_harness *h, unsigned level)
+{
+    reach_level(h, level);
+    ok(h, COMMAND_RESOURCE_PUT,
+       "{'resource':'a','kind':'postgresql','address':'127.0.0.1:1','database':'d','user':'u','by':'ann','"
+       "reason':'r'}");
+    begun(h, "p", "", AT_BRANCH);
+    begun(h, "q", "p", AT_BRANCH);
+    begun(h, "s", "p", BRANCH);
+    assert_int_equal(rollback(h, "p"), ASSENT_OK);
+    report(h, "q", "b", CANCEL, ERROR);
+    assert_string_equal(due(h), "q/b:cancel s/b:cancel");
+    report(h, "s", "b", CANCEL, SUCCESS);
+    assert_int_equal(report_attempt(h, "q", "b", SM_OP_CANCEL, 1, SM_OUTCOME_ERROR), ASSENT_OK);
+    sm_reincarnate(h);
+}
+
+static void a_failing_restore_lets_that_of_the_parent_begin(void **state)
+{
+    struct sm_harness *h = *state;
+    fail_nested_restore(h, 21);
+    assert_string_equal(due(h), "p/b:cancel q/b:cancel");
+    report(h, "p", "b", CANCEL, SUCCESS);
+    stands(h, "p", "ROLLING_BACK");
+    assert_int_equal(report_attempt(h, "q", "b", SM_OP_CANCEL, 2, SM_OUTCOME_SUCCESS), ASSENT_OK);
+    stands(h, "p", "ROLLED_BACK");
+    assert_string_equal(due(h), "");
+}
+
+static void the_released_restore_may_also_end_last(void **state)
+{
+    struct sm_harness *h = *state;
+    fail_nested_restore(h, 21);
+    report(h, "p", "b", CANCEL, ERROR);
+    ok(h, COMMAND_TXN_ACT, "{'xid':'p','act':'pause','by':'ann','reason':'test'}");
+    assert_int_equal(report_attempt(h, "q", "b", SM_OP_CANCEL, 2, SM_OUTCOME_SUCCESS), ASSENT_OK);
+    ok(h, COMMAND_TXN_ACT, "{'xid':'p','act':'resume','by':'ann','reason':'test'}");
+    assert_string_equal(due(h), "p/b:cancel");
+    assert_int_equal(report_attempt(h, "p", "b", SM_OP_CANCEL, 1, SM_OUTCOME_SUCCESS), ASSENT_OK);
+    stands(h, "p", "ROLLED_BACK");
+}
+
+static void below_level_21_the_parent_waits(void **state)
+{
+    fail_nested_restore(*state, 20);
+    assert_string_equal(due(*state), "q/b:cancel");
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
 
 int main(void)
@@ -181,6 +232,9 @@ int main(void)
         TEST(a_saga_keeps_its_lock_for_a_child),
         TEST(a_child_keeps_its_lock_until_its_step_is_compensated),
         TEST(a_root_is_retained_for_its_descendants),
+        TEST(a_failing_restore_lets_that_of_the_parent_begin),
+        TEST(the_released_restore_may_also_end_last),
+        TEST(below_level_21_the_parent_waits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
