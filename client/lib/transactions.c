@@ -88,7 +88,8 @@ int assent_txn_rollback(struct assent_client *client, const char *xid, const cha
     return calls_done(client, r);
 }
 
-int assent_txn_status(struct assent_client *client, const char *xid, char *status, size_t status_size)
+static int read_status(struct assent_client *client, const char *xid, char *status, size_t status_size,
+                       bool *has_unfinished_nested)
 {
     struct assent_request *r = request_new(QUERY_TXN_STATUS, true);
     if (r != NULL)
@@ -97,8 +98,16 @@ int assent_txn_status(struct assent_client *client, const char *xid, char *statu
     int rc = calls_run(client, r, &reply);
     if (rc == ASSENT_OK)
         rc = calls_text(&reply, "status", status, status_size, false);
+    *has_unfinished_nested =
+        rc == ASSENT_OK && calls_text(&reply, "unfinishedNested", NULL, 0, false) == ASSENT_OK;
     assent_reply_close(&reply);
     return rc;
+}
+
+int assent_txn_status(struct assent_client *client, const char *xid, char *status, size_t status_size)
+{
+    bool has_unfinished_nested;
+    return read_status(client, xid, status, status_size, &has_unfinished_nested);
 }
 
 static int resolve(struct assent_client *client, const char *prepared_id, const char *xid, const char *branch,
@@ -153,11 +162,12 @@ int assent_txn_wait(struct assent_client *client, const char *xid, uint32_t wait
     char now[32];
     for (uint64_t pause_ms = LOOK_MS_MIN;;
          pause_ms = pause_ms < LOOK_MS_MAX / 2 ? 2 * pause_ms : LOOK_MS_MAX) {
-        int rc = assent_txn_status(client, xid, now, sizeof now);
+        bool has_unfinished_nested;
+        int rc = read_status(client, xid, now, sizeof now, &has_unfinished_nested);
         const uint64_t now_ms = uv_hrtime() / 1000000;
         bool ended = rc != ASSENT_OK || now_ms >= until_ms;
         for (size_t i = 0; i < sizeof ends / sizeof ends[0]; i++)
-            ended = ended || strcmp(now, ends[i]) == 0;
+            ended = ended || (strcmp(now, ends[i]) == 0 && !has_unfinished_nested);
         if (ended && rc == ASSENT_OK && status != NULL && status_size > 0)
             (void)snprintf(status, status_size, "%s", now);
         if (ended)

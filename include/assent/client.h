@@ -448,7 +448,8 @@ int assent_txn_rollback(struct assent_client *client, const char *xid, const cha
  * fit into `status_size` bytes with its NUL. */
 int assent_txn_status(struct assent_client *client, const char *xid, char *status, size_t status_size);
 /* The same, once the transaction has ended ("COMMITTED", "ROLLED_BACK", "STOPPED") or waits for an
- * operator ("SUSPENDED"), or after `wait_ms` with the status it has then. */
+ * operator ("SUSPENDED"), or after `wait_ms` with the status it has then.  After a commit it also
+ * waits for the nested transactions. */
 int assent_txn_wait(struct assent_client *client, const char *xid, uint32_t wait_ms, char *status,
                     size_t status_size);
 
