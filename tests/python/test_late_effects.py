@@ -22,10 +22,11 @@ from test_propagation import KEY, for_services
 import assent
 import assent.requests
 import assent.sqlalchemy
+from assent import _transaction
 from assent._blocking import run
 
 client, service, caller = test_propagation.client, test_propagation.service, test_propagation.caller
-participant, receiver = test_responses.participant, test_outbox.receiver
+participant, receiver, remove_tables = test_responses.participant, test_outbox.receiver, test_outbox.remove_tables
 
 
 def prepare_credit(client, bank, xid):
@@ -68,9 +69,8 @@ def test_the_leaders_own_row_does_not_prove_a_commit(assent_client, bank):
     bank.check(100, 100)
 
 
-def list_row_states(server, url):
-    with contextlib.closing(server.connect()) as observer:
-        return [row[0] for row in execute(observer, f"select state from assent_outbox where url = '{url}'")]
+def await_waiting_row(outbox, bank):
+    until(lambda: bank.servers[0].run(f"select state from {outbox._table.name}") == [("waiting",)], "the row waits")
 
 
 @pytest.mark.parametrize("sender", ["outermost", "nested", "independent"])
@@ -84,7 +84,7 @@ def test_a_message_waits_for_every_database_of_its_tree(assent_client, bank, rec
         prepare_credit(assent_client, bank, child)
         assent_client.request("POST", "transaction/commit", {"xid": child, "prepared": True})
     if sender != "independent":
-        until(lambda: list_row_states(bank.servers[0], receiver.url) == ["waiting"], "the row waits")
+        await_waiting_row(outbox, bank)
         assert not receiver
         bank.connections[1].close()
     until(lambda: receiver == [1], "the message is delivered")
@@ -94,20 +94,40 @@ def test_a_message_waits_for_every_database_of_its_tree(assent_client, bank, rec
 
 
 def test_a_message_follows_the_first_attempt_of_a_confirm_that_may_depend_on_it(assent_client, bank, receiver):
-    seen = []
+    seen, outbox = [], assent.Outbox(assent_client, "postgresql")
 
     def confirm(request):
         if not seen:
-            until(lambda: list_row_states(bank.servers[0], receiver.url) == ["waiting"], "the row waits")
+            await_waiting_row(outbox, bank)
             seen.append(list(receiver))
         return (200 if receiver else 503), b""
 
     with servers.serve(confirm) as url, test_outbox.open_session(bank.servers[0]) as session:
         with assent_client.transaction(wait=90) as tx:
             tx.join("postgresql", session)
-            assent.Outbox(assent_client, "postgresql").send(session, receiver.url, 1)
+            outbox.send(session, receiver.url, 1)
             tx.register(confirm_url=url, cancel_url=url)
     assert (tx.state.status, seen, receiver) == ("COMMITTED", [[]], [1])
+
+
+@for_services("django-wsgi")
+@pytest.mark.parametrize("seconds, report", [(90, ""), (0, "logged")])
+def test_the_hook_of_a_joined_request_waits_for_the_rest_of_the_commit(caller, service, monkeypatch, caplog, seconds, report):
+    def confirm(request):
+        until(lambda: seen if report else "await_outermost" in waits, "the hook has run or is waiting")
+        confirmed.append(True)
+        return 200, b""
+
+    original, seen, waits, confirmed = _transaction.await_outermost, [], [], []
+    monkeypatch.setattr(_transaction, "TREE_WAIT_SECONDS", seconds)
+    monkeypatch.setattr(_transaction, "await_outermost", lambda *call: waits.append("await_outermost") or original(*call))
+    service.then = lambda alias: django.db.transaction.on_commit(lambda: seen.append(bool(confirmed)), alias)
+    with servers.serve(confirm) as url, expect_report(report, "are committing", caplog):
+        with caller.client.transaction(wait=90) as tx:
+            tx.register(url, url)
+            caller.http.post("/hook")
+        until(lambda: seen, "the hook has run")
+    assert seen == [not report]
 
 
 @pytest.mark.parametrize("sql, report", [("SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE", "logged"),

@@ -700,7 +700,7 @@ def test_a_message_follows_an_at_transaction(assent_client, outbox_client, bank,
     bank.check(101, 101)
 
 
-def test_a_message_follows_the_saga_of_a_guarded_call(assent_client, outbox_client, resources, receiver):
+def test_a_message_follows_the_saga_of_a_guarded_call(assent_client, outbox_client, resources, receiver, caplog):
     def respond(request):
         if request.target == "/refuse":
             return 409, b""
@@ -711,7 +711,7 @@ def test_a_message_follows_the_saga_of_a_guarded_call(assent_client, outbox_clie
         return 200, b""
 
     guard, outbox = assent.Guard(key=None), assent.Outbox(outbox_client, "postgresql")
-    with servers.serve(respond) as url:
+    with servers.serve(respond) as url, stacks.expect_report("logged", "gets only the second", caplog):
         for xid, last in ("a", f"{url}/refuse"), ("b", ""):
             assent_client.saga([assent.Step(url, url), assent.Step(last, "")], xid=xid, wait=100)
     until(lambda: len(receiver) == 5, "all arrive")

@@ -473,6 +473,25 @@ def test_a_default_that_the_steps_argument_replaces_is_logged(caplog, default, r
         assent.Steps(ENGINE).saga_step(compensate=lambda session, sign=default: None, name="move")(lambda session, sign=1: None)
 
 
+@pytest.mark.parametrize("was_accepted, report", [(True, "logged"), (False, "")])
+def test_the_refund_of_a_declined_payment_is_logged(sqlite, caplog, was_accepted, report):
+    def pay(session, is_accepted: bool):
+        for table in ("attempt", "ledger") if is_accepted else ("attempt",):
+            session.execute(sqlalchemy.text(f"insert into {table} values (1)"))
+
+    def refund(session):
+        session.execute(sqlalchemy.text("insert into ledger values (-1)"))
+
+    for table in "attempt", "ledger":
+        sqlite.run(f"create table {table} (n)")
+    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
+    step = assent.Steps(engine).saga_step(compensate=refund)(pay)
+    run(Trial().run(lambda: step(was_accepted)))
+    with stacks.expect_report(report, "changes ledger, which the step did not write", caplog):
+        run((trial := Trial()).run(lambda: step(False)))
+        run(trial.finish("cancel"))
+
+
 @pytest.mark.parametrize("condition, report", [("true", "logged"), ("false", "")])
 def test_a_compensation_that_deletes_the_rows_of_others_is_logged(sqlite, caplog, condition, report):
     def enrol(session):

@@ -10,7 +10,7 @@ from django.db import connections, transaction
 from django.db.backends.signals import connection_created
 
 from ._blocking import is_blocking, run
-from ._database import ENDED, NO_ROLLBACK, DiscardOnInterruption
+from ._database import ENDED, NO_ROLLBACK, Database, DiscardOnInterruption
 from ._django_hooks import REPLACED, Usage, blocks, commit_held_blocks, create_server, identify_database, stop_watching
 from ._drivers import wrap_connection
 from ._errors import Error, wrap_hook_errors
@@ -274,6 +274,14 @@ def suspend_transactions(alias: str) -> Iterator[None]:
                 if has_tenants(wrapper):
                     copy.set_tenant(wrapper.tenant, wrapper.include_public_schema)
         yield
+
+
+def list_replaced(alias: str) -> Iterator[Database]:
+    """The connections with transactions that `suspend_transactions()` has put aside."""
+    wrapper = connections[alias]
+    while (wrapper := getattr(wrapper, REPLACED, None)) is not None:
+        if wrapper.connection is not None:
+            yield wrap_connection(wrapper.connection)
 
 
 def has_tenants(wrapper: Any) -> bool:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from ._blocking import is_blocking
 from ._errors import Error
 from ._handler_scope import HandlerScope
-from ._scope import Block, current, install_framework_hooks, install_hooks, warn_once
+from ._scope import Block, StepScope, current, install_framework_hooks, install_hooks, warn_once
 
 
 def check_inner_block(name: str) -> Callable[[], None]:
@@ -29,6 +29,8 @@ def watch_submission() -> None:
     )
     if isinstance(scope := current.get(), Block):
         scope.final_checks[message] = lambda: warn_once(message) if scope.has_failed or scope.is_joined else None
+    elif isinstance(scope, StepScope) and scope.runs_hooks:
+        warn_once(message)
     elif "django.db" in sys.modules and is_blocking.get() and not (scope and scope.is_deliberate):
         with contextlib.suppress(ImportError):  # sagas do not need a supported version
             install_hooks("._django_hooks").watch_enclosing_atomics(message)

@@ -107,12 +107,13 @@ async def run_global(
             threading.Thread(
                 target=contextvars.copy_context().run, args=[tx._run_late_hooks], name="assent-hooks", daemon=False
             ).start()
-        if tx._may_block_callbacks():
-            await tx._finish_steps_here()
-        else:
+        if not (may_confirm := tx._may_block_callbacks()):
             tx.state = await await_end(transport, tx.state, max(deadline, time.monotonic() + tx._min_wait))
         if tx._has_children and tx._has_nested:
-            tx.state = await await_descendants(transport, tx.state, deadline)
+            earlier, tx.state = tx.state, await await_descendants(transport, tx.state, deadline)
+            may_confirm &= tx.state is not earlier  # a confirm may read their rows
+        if may_confirm:
+            await tx._finish_steps_here()
         if outer is not None:
             outer._accept_vote(child)
     except BaseException as error:

@@ -239,7 +239,8 @@ class GuardedBlock:
                 handler.adopt_scope(scope)
             self._stack.enter_context(scope.delay_response())
             if verdict == "RUN":
-                self._scope, local.is_undoing = scope, self._call.op in ("compensate", "cancel")
+                self._scope = scope
+                local.undone_xid = self._call.xid if self._call.op in ("compensate", "cancel") else ""
                 if self._call.op in ("try", "action") and not self._call.branch.startswith("consumer:"):
                     local.parent = self._call
                 if scope.tx is not None:

@@ -111,7 +111,7 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
         ):  # a function's settings also affect later queries
             local.writing_transactions = local.transactions
         local.note_row_count(str(sql), is_write)
-        if local.is_undoing and "skip locked" in str(sql).lower():
+        if local.undone_xid and "skip locked" in str(sql).lower():
             warn_once(SKIPPED_ROWS)
         if local.parent:  # only a refused action asks
             verb = read_start(str(sql), 32)
@@ -151,7 +151,7 @@ class Local:
         self._task: asyncio.Task[Any] | None = None  # that has begun it
         self.may_stop_loop = False  # its wait for a lock would stop the task that holds the lock
         self.source: object = None  # if the connection can be kept after the block: its kind and database
-        self.is_undoing = False  # it is that of a compensation or cancel
+        self.undone_xid = ""  # of a compensation or cancel
         self.is_working = False  # the application's part of a branch has begun
         self.markers: Markers | None = None
         self.usage: TableUsage | None = None

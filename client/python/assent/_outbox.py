@@ -8,6 +8,7 @@ Without a usable table, `_outbox_prepared` sends the message.
 """
 
 import asyncio
+import collections
 import contextlib
 import importlib
 import re
@@ -64,6 +65,18 @@ UNAVAILABLE_OR_MOVING = (*UNAVAILABLE, "NAMESPACE_CLOSED", "NAMESPACE_MOVED")
 
 # What an outbox does if the ORM skips an UPDATE in a transaction that sends a message with a key.
 Unlocked = Literal["warn", "fail", "allow"]
+
+# The hashes of a global transaction with the URL or key of each recent message that waits for it.
+waiting_targets: collections.deque[int] = collections.deque(maxlen=4096)
+
+
+def check_undoing_message(xid: str, url: str, key: str | None) -> None:
+    recent = waiting_targets.copy()
+    if hash((xid, url)) in recent or hash((xid, key)) in recent:
+        warn_once(
+            "a compensation or cancel sends a message, but the rollback deletes that of its step, so a consumer gets "
+            "only the second: send both with independent=True, or none in the compensation"
+        )
 
 
 class Pending:
@@ -351,6 +364,10 @@ class AsyncOutbox(BaseOutbox):
         if local := enlisted.get(id(sender.database.connection)):
             local.before_commit[pending] = pending.before_commit
         parent = None if is_independent else self._find_parent(sender.database)
+        if parent is not None:
+            waiting_targets.extend(hash((parent.xid, target)) for target in (url, message.ordering_key or url))
+        elif local is not None and local.undone_xid and not is_independent:
+            check_undoing_message(local.undone_xid, url, message.ordering_key)
         branch = None if is_independent or local is None else local.xa_branch
         if xid := await self._send_row(sender, pending, message, parent or branch):
             return xid

@@ -2,11 +2,13 @@
 
 import contextlib
 import dataclasses
+import itertools
 import time
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from ._blocking import sleep
+from ._call import Call
 from ._errors import Error
 from ._transport import Transport, quote
 
@@ -24,10 +26,12 @@ class State:
     reason: str = ""
     outcome: str = ""
     results: Mapping[str, Any] = dataclasses.field(default_factory=dict)
+    _has_unfinished_nested: bool = dataclasses.field(default=False, compare=False, repr=False)
 
 
 def parse_state(data: Mapping[str, Any]) -> State:
-    return State(data["xid"], data["status"], data["reason"], data.get("outcome", ""), data.get("results", {}))
+    state = State(data["xid"], data["status"], data["reason"], data.get("outcome", ""), data.get("results", {}))
+    return dataclasses.replace(state, _has_unfinished_nested=True) if data.get("unfinishedNested") else state
 
 
 def limit_wait_ms(wait: float) -> int | None:
@@ -41,7 +45,8 @@ async def fetch_state(transport: Transport, xid: str, timeout: float | None = No
 async def await_end(transport: Transport, state: State, deadline: float, *pending: str) -> State:
     """Return the latest state that was seen.  An Error would tell the caller that its request had no effect."""
     pause = 0.01
-    while state.status in ("ACTIVE", "RUNNING", "COMMITTING", "ROLLING_BACK", *pending) and state.outcome != "IN_DOUBT":
+    pending += "ACTIVE", "RUNNING", "COMMITTING", "ROLLING_BACK"
+    while (state.status in pending or state._has_unfinished_nested) and state.outcome != "IN_DOUBT":
         if (left := deadline - time.monotonic()) <= 0:
             break
         await sleep(min(pause, left))
@@ -65,3 +70,31 @@ async def await_descendants(transport: Transport, state: State, deadline: float)
             if all(node["status"] != "COMMITTING" for node in tree["nodes"] if node["depth"] > 0):
                 return await fetch_state(transport, state.xid, max(left, 1))
     return dataclasses.replace(state, status="COMMITTING") if state.status == "COMMITTED" else state
+
+
+async def await_outermost(transport: Transport, xid: str, deadline: float) -> bool:
+    """Return whether the outermost transaction and all those within it are seen to have ended in time."""
+    with contextlib.suppress(Error):
+        root = (await transport.request("GET", f"transaction/{quote(xid)}/tree", {}))["root"]
+        state = await await_end(transport, await fetch_state(transport, root), deadline)
+        return state.status != "COMMITTING" and not state._has_unfinished_nested
+    return False
+
+
+async def await_later_cancels(transport: Transport, step: Call, done: Collection[str], deadline: float) -> bool:
+    """Return whether the nested transactions and the branches after `step`, except those `done`, are undone in time."""
+    pause = 0.005
+    with contextlib.suppress(Error):
+        while (left := deadline - time.monotonic()) > 0:
+            found = await transport.request("GET", f"transaction/{quote(step.xid)}", {}, timeout=max(left, 1))
+            branches = found.get("branches", [])
+            later = list(itertools.dropwhile(lambda branch: branch["branch"] != step.branch, branches))[1:]
+            if found["status"] == "ROLLED_BACK" or (
+                not found.get("nestedOpen")
+                and len(branches) == found["branchCount"]
+                and all(branch["status"] == "CANCELLED" or branch["branch"] in done for branch in later)
+            ):
+                return True
+            await sleep(min(pause, left))
+            pause = min(2 * pause, POLL_SECONDS_MAX)
+    return False

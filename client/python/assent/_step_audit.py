@@ -23,6 +23,10 @@ IS_RECORDED = 1 << TABLE_BITS
 
 recorded: collections.Counter[tuple[Declaration, int]] = collections.Counter()
 traced: collections.Counter[Declaration] = collections.Counter()
+# What this process has seen of each step: the tables of all its calls, those of its inner steps, and hooks.
+own_tables: dict[Declaration, set[str]] = collections.defaultdict(set)
+inner_tables: dict[Declaration, set[str]] = collections.defaultdict(set)
+with_hooks: set[Declaration] = set()
 
 
 def hash_table(table: str) -> int:
@@ -35,6 +39,11 @@ async def record_tables(declaration: Declaration, call: Call, local: Local, guar
     Its result may tell the compensation of any of them, so such a step only records that there are none.
     """
     tables = local.written_tables or {}
+    if len(own_tables[declaration]) + len(inner_tables[declaration]) < TABLE_BITS:
+        own_tables[declaration].update(tables)
+        inner_tables[declaration].update(local.inner_tables)
+    if local.has_hooks():
+        with_hooks.add(declaration)
     is_telling = (not tables and local.has_statements) if declaration.keeps_result else bool(tables)
     if not is_telling or local.has_hidden_write or declaration.always_compensates:
         return
@@ -54,10 +63,22 @@ def check_missed_rows(declaration: Declaration, op: str, local: Local) -> None:
         )
 
 
+def compare_hooks(declaration: Declaration, local: Local) -> None:
+    """Before the commit of a compensation."""
+    if declaration in with_hooks and not local.has_hooks():
+        warn_once(
+            f"the step {declaration.name} runs a hook such as on_commit() after its own commit, and its compensation "
+            "has none, so a task or mail of that hook stays: use the outbox or a confirm"
+        )
+
+
 def compare_tables(declaration: Declaration, token: int, local: Local) -> None:
     """After a compensation.  It may well insert into a table of its own."""
-    for table, is_changed in sorted((local.written_tables or {}).items()) if token & IS_RECORDED else ():
-        if is_changed and not token & hash_table(table):
+    tables = (local.written_tables or {}) if token & IS_RECORDED else {}
+    is_disjoint = not any(token & hash_table(table) for table in tables)
+    for table, is_changed in sorted(tables.items()):
+        is_of_step = table in inner_tables[declaration] or (is_disjoint and table in own_tables[declaration])
+        if (is_changed or is_of_step) and not token & hash_table(table):
             warn_once(
                 f"the compensation of {declaration.name} changes {table}, which the step did not write: if the step "
                 "has declined, found its work done or delegated it, raise an exception or say so in its `result`.  "

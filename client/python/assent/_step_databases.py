@@ -10,7 +10,7 @@ from typing import Any
 
 from . import _values
 from ._blocking import is_blocking, resolve, shield
-from ._database import MISSING_TABLE, list_classes
+from ._database import MISSING_TABLE, Database, list_classes
 from ._foreign import read_error_code
 from ._local import open_owned
 from ._scope import background, install_sqlalchemy_hooks
@@ -25,6 +25,15 @@ class DjangoAlias:
 
     def __init__(self, alias: Any) -> None:
         self.alias = alias
+
+
+def list_suspended(database: object, handle: Any) -> list[Database]:
+    """The connections of this thread whose local transactions wait for a step that has this handle."""
+    if not isinstance(database, DjangoAlias):
+        return []
+    from ._django import list_replaced
+
+    return list(list_replaced(handle))
 
 
 def store_locale(database: object) -> dict[str, str | None]:

@@ -47,11 +47,12 @@ from ._scope import (
     warn_once,
     warn_or_refuse,
 )
-from ._step_audit import check_missed_rows, compare_tables, record_tables, watch_arguments
+from ._step_audit import check_missed_rows, compare_hooks, compare_tables, record_tables, watch_arguments
 from ._step_databases import (
     DjangoAlias,
     check_database,
     is_missing_table,
+    list_suspended,
     name_database,
     open_handle,
     restore_locale,
@@ -458,6 +459,7 @@ class Steps:
                         if work.verdict == "RUN":
                             work.local.parent = step_scope.step
                             outer = [*tx._list_databases(), *scope.step_databases]
+                            outer += list_suspended(declaration.database, handle)
                             await watch_step(watches, tx._scope, work.local, outer)
                             with watch_arguments(declaration, execution._arguments):
                                 yield work
@@ -567,6 +569,8 @@ class Steps:
                     await overwrites.lock_rows(work.local)
                     await invoke(declaration, call.op, work, stored, names)
                     work.function = declaration.callbacks[call.op]
+                    if work.verdict == "RUN" and call.op == "cancel":
+                        compare_hooks(declaration, work.local)
         if work.verdict == "RUN":
             check_missed_rows(declaration, call.op, work.local)
         if work.verdict == "RUN" and call.op == "cancel":

@@ -50,7 +50,17 @@ from ._scope import (
     warn_once,
 )
 from ._single_use import TryHeaders
-from ._state import POLL_SECONDS_MAX, State, await_descendants, await_end, fetch_state, limit_wait_ms, parse_state
+from ._state import (
+    POLL_SECONDS_MAX,
+    State,
+    await_descendants,
+    await_end,
+    await_later_cancels,
+    await_outermost,
+    fetch_state,
+    limit_wait_ms,
+    parse_state,
+)
 from ._transport import Transport, quote
 from ._unseen_writes import Tables
 
@@ -69,6 +79,8 @@ EARLY_READ = (
 FINISH_MS = 500
 # How long after its deadline a joined request's hooks wait for the outcome.
 HOOK_WAIT_SECONDS = 120.0
+# How long they then wait for the rest of the caller's transaction, whose confirms may depend on them.
+TREE_WAIT_SECONDS = 10.0
 # How long a block's own callback may wait for a lock, which the caller may be holding.
 CALLBACK_SECONDS = 2.0
 ESCAPED = (
@@ -196,28 +208,33 @@ class BaseTransaction:
             fields = {"xid": call.xid, "branch": call.branch, "result": execution.kept}
             await post_undecided(self._transport.adapt(), "transaction/branch/change", **fields)
 
+    def _owns_steps(self) -> bool:
+        return any(step.call is not None and step.call.xid == self.xid for step in self._steps)
+
     def _may_block_callbacks(self) -> bool:
         """Whether the thread that would wait for the steps' callbacks may be the one that has to serve them."""
         return bool(self._steps) and is_blocking.get() and (self._scope.occupies_worker or is_in_event_loop())
 
-    async def _finish_steps_here(self) -> None:
-        """After the decision.  Another service's step may have to be compensated first."""
-        if self.state.outcome or self._unvoted:
-            return
-        if self.state.status == "COMMITTING":
-            op, steps = "confirm", self._steps
-        elif self.state.status == "ROLLING_BACK" and not self._has_children:
-            op, steps = "cancel", self._steps[::-1]
-        else:
-            return
+    async def _finish_steps_here(self) -> bool:
+        """After the decision.  Return whether all its own callbacks have run."""
+        if self.state.outcome or self.state.status not in ("COMMITTING", "ROLLING_BACK"):
+            return False
+        op, steps = ("confirm", self._steps) if self.state.status == "COMMITTING" else ("cancel", self._steps[::-1])
+        deadline = time.monotonic() + CALLBACK_SECONDS
+        may_follow_others = op == "cancel" and (self._has_children or bool(self._unvoted))
+        done = set(self._branches)  # those that no compensation waits for
         for execution in steps:
             if execution.declaration.function.is_async or execution.call is None or execution.call.xid != self.xid:
-                return
+                return False
+            if may_follow_others and not await await_later_cancels(self._transport, execution.call, done, deadline):
+                return False
             try:
                 await execution.finish(op, time.monotonic() + CALLBACK_SECONDS)
             except Exception as error:
                 log.warning("a %s of %r is left to the cluster: %s", op, self.xid, type(error).__name__)
-                return
+                return False
+            done.add(execution.call.branch)
+        return True
 
     def _accept_vote(self, child: object) -> None:
         self._unvoted.pop(child, None)
@@ -443,13 +460,14 @@ class BaseTransaction:
                     self._scope.tolerate_write(KEPT.format(resource))
         finally:
             await self._release()
+        has_open_steps = wait > 0 and isinstance(cause, Exception) and self._owns_steps()
         wait = wait if isinstance(cause, Exception) and not self._may_block_callbacks() else 0
         doubt = self._get_doubt()
         # Only the type: the text of an exception may contain business data.
         has_awaited_children = await self._request_rollback(doubt, type(cause).__name__, wait)
         if self._may_block_callbacks() and isinstance(cause, Exception):
-            await self._finish_steps_here()
-        if not doubt and (remainder := self._describe_remainder(has_awaited_children)):
+            has_open_steps &= not await self._finish_steps_here()
+        if not doubt and (remainder := self._describe_remainder(has_awaited_children, has_open_steps)):
             log.warning("transaction %r is rolled back, but %s", self.xid, remainder)
             if self.state.outcome and self._scope.is_strict and isinstance(cause, Error):  # which promises a rollback
                 raise self._record_escape(remainder) from cause
@@ -478,7 +496,7 @@ class BaseTransaction:
                 return True
         return False
 
-    def _describe_remainder(self, has_awaited_children: bool) -> str:
+    def _describe_remainder(self, has_awaited_children: bool, has_open_steps: bool) -> str:
         """What the cluster reports of a rollback that is not complete."""
         if self.state.outcome:
             return f"it has the outcome {self.state.outcome}, so a part of its work may have stayed"
@@ -486,6 +504,8 @@ class BaseTransaction:
             return ""
         if self._needs_restoring:
             return "the cluster has not restored the rows of its branches yet"
+        if has_open_steps:
+            return "its steps have not been compensated yet, so do not save their rows from what you read now"
         return "the cluster has not undone its nested transactions yet" if has_awaited_children else ""
 
     async def _release(self) -> None:
@@ -508,6 +528,8 @@ class BaseTransaction:
         state, limit = self.state, (self._deadline or time.monotonic()) + HOOK_WAIT_SECONDS
         state = run(await_end(self._transport, state, limit, "PREPARING"))
         if state.status == "COMMITTED" and not state.outcome:
+            if not run(await_outermost(self._transport, self.xid, time.monotonic() + TREE_WAIT_SECONDS)):
+                log.warning("the hooks of %r run although other parts of the transaction are committing", self.xid)
             for run_hooks in self._late_hooks:
                 run_hooks()
         elif state.status != "ROLLED_BACK":

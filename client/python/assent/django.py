@@ -4,6 +4,7 @@ import contextlib
 import functools
 import importlib
 import inspect
+import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, TypeVar, cast
 
@@ -34,6 +35,7 @@ from ._unseen_writes import check_policy
 
 __all__ = ["JoinMiddleware", "participant", "read_request", "saga_step", "tcc_step"]
 
+ADMISSION_SECONDS = 30.0  # after which a joined request competes for the pool's last connection
 F = TypeVar("F", bound=Callable[..., Any])
 
 
@@ -223,6 +225,14 @@ def tcc_step(
     return lambda function: _declare(function, {"confirm": confirm, "cancel": cancel}, using, *options)
 
 
+def _count_pooled(alias: str) -> int:
+    """The size of its native pool, or 0."""
+    if not (pool := connections.settings[alias].get("OPTIONS", {}).get("pool")):
+        return 0
+    options = pool if isinstance(pool, dict) else {}
+    return int(options.get("max_size") or options.get("min_size", 4))  # the defaults of psycopg_pool
+
+
 class JoinMiddleware:
     """Runs a request in the transaction of the service that has sent it.  Other requests pass unchanged.
 
@@ -249,6 +259,9 @@ class JoinMiddleware:
         if not isinstance(aliases, dict) or not all(alias in connections for alias in aliases.values()):
             raise ImproperlyConfigured('ASSENT_DATABASES must map resources to aliases, as in {"bank": "default"}')
         self._aliases = aliases
+        # A joined request keeps one connection, and its step may need another of the same pool.
+        sizes = [size for alias in aliases.values() if self._steps is not None and (size := _count_pooled(alias))]
+        self._admission = threading.Semaphore(max(1, min(sizes) - 1)) if sizes else None
         watch_caches()
         try:
             self._unseen_writes = check_policy(getattr(settings, "ASSENT_UNSEEN_WRITES", "warn"))
@@ -279,7 +292,12 @@ class JoinMiddleware:
     def _serve(self, request: HttpRequest) -> Any:
         is_required = self._required.match(request.path_info, request.META.get("SCRIPT_NAME", ""))
         if TRANSACTION_HEADER in request.headers:
-            return self._serve_joined(request, is_required)
+            is_admitted = self._admission is not None and self._admission.acquire(timeout=ADMISSION_SECONDS)
+            try:
+                return self._serve_joined(request, is_required)
+            finally:
+                if self._admission is not None and is_admitted:
+                    self._admission.release()
         if is_required:
             response = _refuse(self._required.report_refusal(), 400)
             response[REFUSAL_HEADER] = RequiredPaths.REFUSAL

@@ -1,0 +1,104 @@
+"""What a block and its hooks see and leave when steps are compensated."""
+import concurrent.futures
+import contextlib
+import threading
+
+import django.conf
+import django.db
+import django.test
+import pytest
+import servers
+import stacks
+import test_steps
+from django.db import transaction
+from test_propagation import create_http
+from test_steps import for_kinds
+
+import assent
+import assent.django
+from assent import _transaction
+
+shop, client = test_steps.shop, test_steps.client
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+@pytest.mark.parametrize("other_status", [None, 200, 503])
+def test_a_block_that_has_called_a_service_compensates_before_it_ends(shop, client, other_status, monkeypatch):
+    """The service has only the thread that runs the block.  The other one declines, perhaps after a step of its own."""
+    def decline(request):
+        if request.target == "/cancel":
+            balances.append(shop.read())
+            return statuses[0], b'{"step": "done"}'
+        if other_status is not None:
+            client.request("POST", "transaction/step", step | {"xid": shop.tx.xid, "cancelUrl": f"{url}/cancel"})
+        return 402, b""
+
+    async def order():
+        try:
+            with shop.client.transaction(retry_base_ms=20, retry_cap_ms=50) as shop.tx:
+                await shop.call(shop.saga, 10)
+                with contextlib.suppress(assent.Error):
+                    http.post("/")
+                raise KeyError
+        except KeyError as error:
+            seen.append((shop.read(), "not been compensated yet" in str(getattr(error, "__notes__", ""))))
+
+    monkeypatch.setattr(_transaction, "CALLBACK_SECONDS", 0.3 if other_status == 503 else 60)
+    seen, balances, statuses = [], [], [other_status]
+    step = {"branch": "other", "step": "other", "signingKey": "k" * 32}
+    with servers.serve(decline) as url, create_http(url) as http:
+        assert shop.send(order).status_code == 200
+        statuses[0] = 200
+        shop.check(shop.tx, "ROLLED_BACK", 100)
+    assert seen == [(110, True) if other_status == 503 else (100, False)]
+    assert set(balances) == (set() if other_status is None else {110})
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+def test_a_hook_that_no_compensation_undoes_is_logged(shop, client, caplog):
+    def add_hook(_):
+        transaction.on_commit(lambda: None, "steps")
+
+    for inside, report in ({}, ""), ({"saga": add_hook, "undo": add_hook}, ""), ({"saga": add_hook}, "logged"):
+        shop.inside = inside
+        with stacks.expect_report(report, "its compensation has none", caplog):
+            with contextlib.suppress(KeyError), client.transaction() as tx:
+                shop.send((shop.saga, 10))
+                raise KeyError
+            shop.check(tx, "ROLLED_BACK", 100)
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+def test_a_message_from_the_hook_of_a_step_is_logged(shop, client, caplog):
+    with servers.serve(lambda _: (200, b"")) as url:
+        shop.inside["saga"] = lambda _: transaction.on_commit(lambda: client.message([assent.Step(url, "")], wait=90), "steps")
+        with stacks.expect_report("logged", "message stays", caplog), client.transaction():
+            shop.send((shop.saga, 10))
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+def test_a_step_that_waits_for_an_enclosing_atomic_fails_with_the_cause(shop, client):
+    with pytest.raises(django.db.OperationalError, match="its caller holds"), transaction.atomic("steps"):
+        stacks.DjangoAccount.objects.using("steps").select_for_update().get(id=shop.account)
+        with assent.outside(), client.transaction(timeout_ms=600_000) as tx:
+            shop.saga(10, account=shop.account)
+    shop.check(tx, "ROLLED_BACK", 100)
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+def test_joined_requests_leave_a_pooled_connection_for_steps(shop, monkeypatch):
+    def serve(middleware, request, is_required):
+        running.append(None)
+        barrier.wait(120)
+        counts.append(len(running))
+        barrier.wait(120)
+        running.pop()
+
+    monkeypatch.setitem(django.db.connections.settings, "pooled", {"OPTIONS": {"pool": {"max_size": 3}}})
+    monkeypatch.setattr(django.conf.settings, "ASSENT_DATABASES", {"postgresql": "pooled"}, raising=False)
+    monkeypatch.setattr(assent.django.JoinMiddleware, "_serve_joined", serve)
+    middleware, running, counts, barrier = assent.django.JoinMiddleware(None), [], [], threading.Barrier(2)
+    request = django.test.RequestFactory().post("/", headers={"Assent-Transaction": "x"})
+    with concurrent.futures.ThreadPoolExecutor(6) as pool:
+        list(pool.map(middleware._serve, [request] * 6))
+    assert counts == [2] * 6
