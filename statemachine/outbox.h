@@ -49,10 +49,10 @@ bool sm_outbox_find_restored(struct sm *sm, struct assent_bytes xid, struct sm_o
 
 /* The global transaction in whose `branch` a row was written.  LOST: it is unknown, or an operator has
  * stopped it.  One that cannot roll back counts as COMMITTED, and so does one whose branch waits for an
- * acknowledgement, which may depend on the message.  It is OPEN until the commit of its whole tree is visible.
+ * acknowledgement, which may depend on the message.  It is OPEN until its whole tree has committed.
  *
- * If `xid` is NULL, `branch` is the xid of the XA transaction that has committed the row, or empty.  Only that
- * wait applies then, because a commit in one phase is unknown to the cluster.
+ * If `xid` is NULL, `branch` is the xid of the XA transaction that has committed the row, or empty.  Only
+ * that wait applies then, because a commit in one phase is unknown to the cluster.
  *
  * `last` saves walking a tree for each of its rows.  Zero it whenever the state may have changed. */
 enum sm_outbox_parent { SM_PARENT_OPEN, SM_PARENT_COMMITTED, SM_PARENT_ROLLED_BACK, SM_PARENT_LOST };

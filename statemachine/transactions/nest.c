@@ -519,8 +519,8 @@ static bool is_cancelling_services(struct store_txn *store, struct assent_bytes 
     return found;
 }
 
-/* A row of an ancestor can keep a restore from succeeding, for example by a foreign key.  The ancestor's rows stay
- * while a service below it, which may read them, is being called. */
+/* A row of an ancestor can keep a restore from succeeding, for example by a foreign key.  The ancestor's rows
+ * stay while a service below it, which may read them, is being called. */
 static void release_ancestors(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     struct txn up;

@@ -262,7 +262,7 @@ static bool is_timeout(int64_t status)
            status == SEATA_GLOBAL_TIMEOUT_ROLLBACKED || status == SEATA_GLOBAL_TIMEOUT_ROLLBACK_FAILED;
 }
 
-/* Clients take every status for a successful commit, except that recent ones reject Finished and the timeouts. */
+/* Clients take every status for a successful commit, but recent ones reject Finished and the timeouts. */
 static int64_t translate_commit_status(struct seata_call *call, int64_t status)
 {
     if (is_rollback(status))

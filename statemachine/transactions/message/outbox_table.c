@@ -268,7 +268,7 @@ static unsigned find_open_branches(struct store_txn *store, struct assent_bytes 
     return found;
 }
 
-/* A confirm that has to be repeated may depend on the message, so the services are not waited for after that. */
+/* A confirm that has to be repeated may depend on the message, so it ends the wait for services. */
 static bool is_tree_committing(struct store_txn *store, struct assent_bytes xid, struct sm_outbox_tree *last)
 {
     struct txn t;

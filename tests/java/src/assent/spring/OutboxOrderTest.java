@@ -3,6 +3,7 @@ package assent.spring;
 import static assent.test.World.CLIENT;
 import static assent.test.World.MARIADB;
 import static assent.test.World.POSTGRESQL;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -22,6 +23,7 @@ import javax.sql.XADataSource;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -31,7 +33,7 @@ import org.springframework.transaction.support.TransactionTemplate;
 
 /** Work under JTA that could take effect in another order than the application's. */
 class OutboxOrderTest {
-    private Runnable beforeCommit = () -> { };
+    private Executable beforeCommit = () -> { };
     private boolean hasWaited;
     private final AssentJta jta = new AssentJta(CLIENT);
     private final TransactionTemplate template = new TransactionTemplate(new JtaTransactionManager((TransactionManager) jta));
@@ -48,7 +50,7 @@ class OutboxOrderTest {
         outbox = new Outbox(CLIENT, "bank-a", jta.dataSource("bank-a", World.xa(POSTGRESQL), 2));
         second = jta.dataSource("bank-b", World.observe(XADataSource.class, World.xa(MARIADB), "b", call -> {
             if (call.equals("before b commit")) { // the leader cannot commit a branch whose session is open
-                beforeCommit.run();
+                assertDoesNotThrow(beforeCommit);
                 hasWaited = true;
             }
         }), 1);

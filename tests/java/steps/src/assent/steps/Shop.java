@@ -320,6 +320,18 @@ class Shop {
             return 0;
         }
 
+        @SagaStep(compensate = "undoDelegated")
+        public int delegateSometimes(int script, int undoScript) {
+            runScript(script);
+            return 0;
+        }
+
+        @SagaStep(compensate = "undoDelegated")
+        public int delegateToInner(int script, int undoScript) {
+            runScript(script);
+            return 0;
+        }
+
         void undoDelegated(int script, int undoScript) {
             runScript(undoScript);
         }

@@ -131,6 +131,7 @@ record StepResultChecks(Service s) {
             s.jdbc().update("insert into audit values (2)");
         });
         assertEquals(List.of(), collectWarnings("assent.spring", "This may be", () -> rollBack(credit, debit)));
+        checkInserts(account, credit, audit);
         int decline = store(() -> {
             s.stock.add(account, 0, Way.JDBC);
             TransactionAspectSupport.currentTransactionStatus().setRollbackOnly();
@@ -144,6 +145,26 @@ record StepResultChecks(Service s) {
                 () -> s.stock.runScripted(account, store(() -> s.context.publishEvent(new Shop.Receipt(1, ""))), 0)));
         checkView(account, true);
         checkView(account, false);
+    }
+
+    /** A compensation may insert into a table of its own, but not into that of a declined or an inner step. */
+    private void checkInserts(int account, int credit, int audit) {
+        Code decline = () -> Service.awaitEnd(s.run(false, () -> s.stock.delegateSometimes(credit, audit)));
+        assertEquals(List.of(), collectWarnings("assent.spring", "This may be", decline));
+        s.run(true, () -> s.stock.delegateSometimes(audit, audit));
+        assertWarning("has not written", decline);
+        if (!s.database.startsWith("jdbc:postgresql")) { // this service refuses a write beside an inner step at MariaDB
+            return;
+        }
+        int outer = store(() -> {
+            s.stock.delegate(audit, audit);
+            s.stock.add(account, 1, Way.JDBC);
+        });
+        int undo = store(() -> {
+            s.stock.add(account, -1, Way.JDBC);
+            s.jdbc().update("insert into audit values (3)");
+        });
+        assertWarning("has not written", () -> Service.awaitEnd(s.run(false, () -> s.stock.delegateToInner(outer, undo))));
     }
 
     private void rollBack(int script, int undoScript) throws Exception {

@@ -438,6 +438,13 @@ class StepsTest {
             }
             Service.await("a message arrives", () -> !received.isEmpty());
             assertEquals(List.of("true"), received);
+            int reserve = store(() -> outbox.send(url, "one key", "reserved"));
+            int release = store(() -> outbox.send(url, "one key", "released"));
+            assertTrue(collectWarnings("assent.client", "{0}", () -> {
+                service.run(false, () -> service.stock.runScripted(openAccount(POSTGRESQL), reserve, release));
+                Service.await("the compensation's message arrives", () -> received.size() == 2);
+            }).toString().contains("gets only the second"));
+            assertEquals(List.of("true", "\"released\""), received);
         } finally {
             receiver.stop(0);
         }

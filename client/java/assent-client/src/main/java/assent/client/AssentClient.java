@@ -165,8 +165,8 @@ public final class AssentClient {
         long deadline = System.nanoTime() + wait.toNanos();
         String query = wait.toMillis() > 0 ? "?waitMs=" + Math.min(WAIT_MS_MAX, wait.toMillis()) : "";
         TransactionState state = new TransactionState(post(path + query, fields));
-        while (!state.hasEnded() && !state.status().equals("SUSPENDED") && System.nanoTime() - deadline < 0
-                && Transport.pause(100)) {
+        while ((!state.hasEnded() || state.hasUnfinishedNested()) && !state.status().equals("SUSPENDED")
+                && System.nanoTime() - deadline < 0 && Transport.pause(100)) {
             try {
                 state = status(state.xid());
             } catch (AssentException e) { // an exception would say that the request has had no effect

@@ -3,6 +3,7 @@ package assent.client;
 import assent.client.internal.CallThreads;
 import assent.client.internal.HandlerWatch;
 import assent.client.internal.OwnSql;
+import assent.client.internal.WaitingMessages;
 import assent.client.internal.Warnings;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
@@ -241,10 +242,12 @@ public final class Guard {
     /** {@code beforeCommit} follows the last statement of work that has succeeded, unless JTA commits it. */
     Verdict run(Call call, Effect effect, int requestHash, Runnable beforeCommit) throws SQLException {
         OutboxParent outer = OutboxParent.get();
+        Call outerCall = WaitingMessages.setRunningCall(call);
         try {
             return runTransaction(call, effect, requestHash, beforeCommit);
         } finally {
             OutboxParent.restore(outer);
+            WaitingMessages.setRunningCall(outerCall);
         }
     }
 

@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.WaitingMessages;
 import assent.client.internal.XaTransaction;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
@@ -97,6 +98,12 @@ public final class OutboxWriter {
             OutboxMessage message = new OutboxMessage(key, step, json);
             Call call = message.isIndependent ? null : findCall(connection);
             String parent = call != null ? call.xid() : message.isIndependent ? null : message.parent;
+            if (parent != null) {
+                WaitingMessages.add(parent, message.url, message.orderingKey);
+            } else if (!message.isIndependent && WaitingMessages.isUndoing(message.url, message.orderingKey)) {
+                warnOnce("A compensation or cancel sends a message, but the rollback deletes that of its step, so a consumer "
+                        + "gets only the second. Give both the option independent, or send none in the compensation");
+            }
             lastConnection = connection;
             ordered |= key != null;
             String branch = call != null ? call.branch() : null;

@@ -26,6 +26,11 @@ public final class TransactionState {
         return ENDED.contains(status());
     }
 
+    /** Whether it has committed, but the work of a nested transaction is not visible yet. */
+    boolean hasUnfinishedNested() {
+        return data.hasNonNull("unfinishedNested");
+    }
+
     /** Empty, or {@code IN_DOUBT}, {@code HEURISTIC} or {@code UNVERIFIED}. */
     public String outcome() {
         return data.path("outcome").asText();

@@ -22,9 +22,26 @@ final class CompensationCheck {
     private static final long HAS_ONLY_READ = 2;
 
     private final Map<List<Object>, Integer> calls = new ConcurrentHashMap<>();
+    /** By a step's name, the tables that any of its calls have written, and those of the steps that it has called. */
+    private final Map<String, Long> ownTables = new ConcurrentHashMap<>();
+    private final Map<String, Long> innerTables = new ConcurrentHashMap<>();
+    private final ThreadLocal<String> running = new ThreadLocal<>();
 
-    /** Call it after the step's last statement. */
+    /** The thread runs the method of this step, or of none. Returns the previous one. */
+    String setRunningStep(String name) {
+        String outer = running.get();
+        running.set(name);
+        return outer;
+    }
+
+    /** Call it after the step's last statement, when its method has returned. */
     void recordStep(BoundStep step, String xid, String branch, Changes changes) {
+        if (changes.written() != Changes.ALL) {
+            ownTables.merge(step.method.name, changes.written(), (left, right) -> left | right);
+            if (running.get() != null) {
+                innerTables.merge(running.get(), changes.written(), (left, right) -> left | right);
+            }
+        }
         long token = step.method.cancel.takesResult() ? changes.hasOnlyRead() ? HAS_ONLY_READ : 0
                 : changes.written() != Changes.ALL ? IS_KNOWN | changes.written() : 0;
         if (token != 0 && calls.merge(List.of(step.method.name, token), 1,
@@ -42,12 +59,14 @@ final class CompensationCheck {
     }
 
     /** Call it after the last statement of a callback whose step has committed. */
-    void checkCallback(Call call, long token, Changes changes, Doubts.Call doubt) {
+    void checkCallback(BoundStep step, Call call, long token, Changes changes, Doubts.Call doubt) {
         if (changes.written() == 0 && changes.missedRows()) {
             doubt.setExpectsChange(false); // one warning is enough
             doubt.warn("its " + call.op() + " has matched no row, but counts as done. Throw or return false to have it repeated");
         } else if (changes.written() != 0 && changes.written() != Changes.ALL) {
-            if (token == IS_KNOWN || token > IS_KNOWN && (changes.modified() & ~token) != 0) {
+            long ofStep = innerTables.getOrDefault(step.method.name, 0L) // it may well insert into a table of its own
+                    | ((changes.written() & token) == 0 ? ownTables.getOrDefault(step.method.name, 0L) : 0);
+            if (token == IS_KNOWN || token > IS_KNOWN && ((changes.modified() | changes.written() & ofStep) & ~token) != 0) {
                 doubt.warn("its compensation changes a table that the step has not written. If the step has declined, it must "
                         + "throw. The steps and listed services that it calls are undone without its compensation");
             } else if (token == HAS_ONLY_READ && changes.modified() != 0) {

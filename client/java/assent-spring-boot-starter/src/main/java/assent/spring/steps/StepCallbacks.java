@@ -3,6 +3,7 @@ package assent.spring.steps;
 import assent.client.Call;
 import assent.client.Guard;
 import assent.client.internal.CallThreads;
+import assent.client.internal.WaitingMessages;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.util.Map;
 import org.springframework.transaction.TransactionDefinition;
@@ -107,7 +108,13 @@ final class StepCallbacks {
             CurrentStep.CURRENT.set(current);
             Execution execution = new Execution(runner.jta, callback.method(), arguments);
             Runnable checkEntities = runner.watchEntities(method, arguments);
-            Object returned = step.invoke(callback, arguments, execution);
+            Call outer = WaitingMessages.setRunningCall(call);
+            Object returned;
+            try {
+                returned = step.invoke(callback, arguments, execution);
+            } finally {
+                WaitingMessages.setRunningCall(outer);
+            }
             if (callback.method().getReturnType() != void.class && !Boolean.TRUE.equals(returned)) {
                 throw new IllegalStateException(callback.method().getName() + "() has returned " + returned);
             }
@@ -119,7 +126,7 @@ final class StepCallbacks {
                 runner.transactions.inspectChanges(changes -> {
                     overwrites.requireFresh();
                     if (committed) {
-                        runner.compensations.checkCallback(call, token, changes, doubt);
+                        runner.compensations.checkCallback(step, call, token, changes, doubt);
                     }
                 });
             }

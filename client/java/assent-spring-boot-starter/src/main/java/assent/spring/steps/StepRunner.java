@@ -99,7 +99,13 @@ final class StepRunner {
                             + owner + " has been rolled back", null);
                 }
                 jta.putResource(Overwrites.class, new Overwrites(doubt));
-                Object value = runMethod(method, attempt.branch(), call);
+                String outer = compensations.setRunningStep(method.name);
+                Object value;
+                try {
+                    value = runMethod(method, attempt.branch(), call);
+                } finally {
+                    compensations.setRunningStep(outer);
+                }
                 if (!jta.getRollbackOnly()) {
                     json.requireUnchanged(method, call.getArguments(), arguments);
                     if (doubt.expectsChange() || method.cancel.takesResult() && !method.alwaysCompensates) {

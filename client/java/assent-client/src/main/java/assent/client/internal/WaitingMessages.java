@@ -1,0 +1,46 @@
+package assent.client.internal;
+
+import assent.client.Call;
+import java.util.Arrays;
+import java.util.Objects;
+
+/** Not part of the API. The recent outbox messages of this process that a rollback of their global transaction deletes. */
+public final class WaitingMessages {
+    /** Two for each message: the hashes of its transaction with its URL, and with its key. */
+    private static final long[] HASHES = new long[4096];
+    private static final ThreadLocal<Call> RUNNING = new ThreadLocal<>();
+    private static int next;
+
+    private WaitingMessages() {
+    }
+
+    /** The thread runs this guarded call, or none. Returns the previous one. */
+    public static Call setRunningCall(Call call) {
+        Call outer = RUNNING.get();
+        RUNNING.set(call);
+        return outer;
+    }
+
+    public static synchronized void add(String xid, String url, String key) {
+        HASHES[next] = hash(xid, url);
+        HASHES[next + 1] = hash(xid, Objects.requireNonNullElse(key, url));
+        next = (next + 2) % HASHES.length;
+    }
+
+    /** Whether the thread undoes a transaction that has had a message with this URL or key. */
+    public static boolean isUndoing(String url, String key) {
+        Call call = RUNNING.get();
+        if (call == null || !call.op().equals("compensate") && !call.op().equals("cancel")) {
+            return false;
+        }
+        long ofUrl = hash(call.xid(), url);
+        long ofKey = hash(call.xid(), Objects.requireNonNullElse(key, url));
+        synchronized (WaitingMessages.class) {
+            return Arrays.stream(HASHES).anyMatch(hash -> hash == ofUrl || hash == ofKey);
+        }
+    }
+
+    private static long hash(String xid, String target) {
+        return ((long) xid.hashCode() << Integer.SIZE) + target.hashCode();
+    }
+}
