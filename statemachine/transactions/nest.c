@@ -486,52 +486,56 @@ static void queue_tree(struct apply *a, struct assent_bytes xid, const struct tx
         queue_put(trees, key_bytes(&top));
 }
 
-/* Is a call of this kind under way for the rollback of `t`?  One to a database counts once it has failed. */
-static bool is_cancelling(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
-                          bool at_database)
+/* Has its rollback a service left to call?  With `failed_restore`: is it repeating a call to a database? */
+static bool has_open_cancel(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
+                            bool failed_restore)
 {
     struct branch_plan plan;
     struct branch_progress p;
-    if (txn_stands(t) != TXN_ROLLING_BACK || t->status == TXN_STOPPED)
-        return false;
-    if (t->mode == TXN_MODE_SAGA)
-        return !at_database && !t->waits;
     for (uint32_t i = 0; i < t->branches && branch_plan_load_head(store, xid, i, &plan); i++) {
+        if (database_has(&plan) != failed_restore || plan.url[SM_OP_CANCEL].size == 0)
+            continue;
         branch_progress_load(store, xid, i, t, &plan, &p);
-        if (p.status == BRANCH_CANCELLING && database_has(&plan) == at_database &&
-            (!at_database || p.errors > 0))
+        const bool was_never_tried =
+            t->execute && p.status == BRANCH_REGISTERED && branch_progress_kept(store, xid, i);
+        if (p.status != BRANCH_CANCELLED && !was_never_tried && (!failed_restore || p.errors > 0))
             return true;
     }
     return false;
 }
 
-static bool is_cancelling_services(struct store_txn *store, struct assent_bytes xid)
+static bool has_services_below(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
 {
-    struct txn t;
     uint32_t n;
-    if (!txn_load(store, xid, &t) || txn_ended(t.status))
-        return false;
-    bool found = is_cancelling(store, xid, &t, false);
-    struct store_key *list = nest_list_children(store, xid, &t, &n);
-    for (uint32_t i = 0; i < n && !found; i++)
-        found = is_cancelling_services(store, key_bytes(&list[i]));
+    bool found = false;
+    struct store_key *list = nest_list_children(store, xid, t, &n);
+    for (uint32_t i = 0; i < n && !found; i++) {
+        const struct assent_bytes at = key_bytes(&list[i]);
+        struct txn child;
+        found = txn_load(store, at, &child) && !txn_ended(child.status) &&
+                (child.mode == TXN_MODE_SAGA || has_open_cancel(store, at, &child, false) ||
+                 has_services_below(store, at, &child));
+    }
     free(list);
     return found;
 }
 
 /* A row of an ancestor can keep a restore from succeeding, for example by a foreign key.  The ancestor's rows
- * stay while a service below it, which may read them, is being called. */
+ * stay for the services that may rely on them: those below it, and its own if it has an order. */
 static void release_ancestors(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     struct txn up;
     struct store_key at = {.size = 0};
-    if (a->level < LEVEL_BLOCKED_RESTORES || t->mode != TXN_MODE_AT || !is_cancelling(a->txn, xid, t, true))
+    if (a->level < LEVEL_BLOCKED_RESTORES || t->mode != TXN_MODE_AT || txn_stands(t) != TXN_ROLLING_BACK ||
+        t->status == TXN_STOPPED || !has_open_cancel(a->txn, xid, t, true))
         return;
     key_tail(&at, t->parent);
     while (at.size > 0 && txn_load(a->txn, key_bytes(&at), &up) && up.status == TXN_ROLLING_BACK) {
-        if (up.mode == TXN_MODE_AT && !up.releases_at && !is_cancelling_services(a->txn, key_bytes(&at)) &&
-            phase_two_release_at(a, key_bytes(&at), &up))
-            txn_save(a, key_bytes(&at), &up);
+        const struct assent_bytes own = key_bytes(&at);
+        if (up.mode == TXN_MODE_AT && !up.releases_at && !has_services_below(a->txn, own, &up) &&
+            (up.order == TXN_PARALLEL || !has_open_cancel(a->txn, own, &up, false)) &&
+            phase_two_release_at(a, own, &up))
+            txn_save(a, own, &up);
         key_init(&at);
         key_tail(&at, up.parent);
     }

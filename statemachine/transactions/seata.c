@@ -122,6 +122,17 @@ bool seata_ended(struct apply *a, struct assent_bytes xid, struct txn *t, enum t
     return true;
 }
 
+#define LEVEL_LOST_COMMITS 21
+
+/* An AT branch also reports a failure if only the reply to its COMMIT is lost.  Its undo log tells.  The type
+ * in that report does not, because clients leave it at its default. */
+static bool may_have_committed(const struct apply *a, const struct branch_plan *plan)
+{
+    struct seata_url url;
+    return a->level >= LEVEL_LOST_COMMITS && seata_url_read(&url, plan->url[SM_OP_CANCEL]) &&
+           url.type == SEATA_URL_AT;
+}
+
 /* Between its registration and the decision: a branch gets another payload, or has nothing to confirm and
  * to cancel. */
 int branch_change(struct apply *a)
@@ -145,7 +156,7 @@ int branch_change(struct apply *a)
         return refuse(a, ASSENT_INVALID, "result: the branch was registered without keepResult");
     if (arg_present(c, BRANCH_CHANGE_PAYLOAD))
         plan.payload = arg_bytes(c, BRANCH_CHANGE_PAYLOAD);
-    change(&t, &plan, arg_bool(c, BRANCH_CHANGE_OVER, false));
+    change(&t, &plan, arg_bool(c, BRANCH_CHANGE_OVER, false) && !may_have_committed(a, &plan));
     branch_plan_change(a, xid, ordinal, &plan);
     if (result.value.size > 0)
         result_put(a->txn, xid, ordinal, &result);

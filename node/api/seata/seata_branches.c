@@ -215,8 +215,7 @@ const struct seata_operation seata_branch_register = {.type = SEATA_BRANCH_REGIS
 static bool report_write(struct seata_call *call, const struct seata_message *m, struct codec_writer *w)
 {
     char name[24];
-    /* An AT branch also reports a failure if only the reply to its COMMIT is lost.  Its undo log tells. */
-    const bool over = (m->branch_status == SEATA_BRANCH_ONE_FAILED && m->branch_type != SEATA_AT) ||
+    const bool over = m->branch_status == SEATA_BRANCH_ONE_FAILED ||
                       m->branch_status == SEATA_BRANCH_ONE_READ_ONLY ||
                       m->branch_status == SEATA_BRANCH_ONE_PREPARE_FAILED;
     if (!seata_is_xid(m->xid))

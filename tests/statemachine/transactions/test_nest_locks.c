@@ -169,13 +169,18 @@ static void a_root_is_retained_for_its_descendants(void **state)
 
 #define AT_BRANCH "'mode':'AT','branches':[{'branch':'b','resource':'a'}]"
 
-/* The restore of "q" has failed, while the cancel of its sibling "s" is under way. */
-static void fail_nested_restore(struct sm_harness *h, unsigned level)
+static void register_database(struct sm_harness *h, unsigned level)
 {
     reach_level(h, level);
     ok(h, COMMAND_RESOURCE_PUT,
        "{'resource':'a','kind':'postgresql','address':'127.0.0.1:1','database':'d','user':'u','by':'ann','"
        "reason':'r'}");
+}
+
+/* The restore of "q" fails during the cancel of its sibling "s", and again after it. */
+static void fail_nested_restore(struct sm_harness *h, unsigned level)
+{
+    register_database(h, level);
     begun(h, "p", "", AT_BRANCH);
     begun(h, "q", "p", AT_BRANCH);
     begun(h, "s", "p", BRANCH);
@@ -212,6 +217,18 @@ static void the_released_restore_may_also_end_last(void **state)
     stands(h, "p", "ROLLED_BACK");
 }
 
+static void the_parents_rows_stay_for_a_service_in_between(void **state)
+{
+    struct sm_harness *h = *state;
+    register_database(h, 21);
+    begun(h, "p", "", AT_BRANCH);
+    begun(h, "q", "p", BRANCH);
+    begun(h, "r", "q", AT_BRANCH);
+    assert_int_equal(rollback(h, "p"), ASSENT_OK);
+    report(h, "r", "b", CANCEL, ERROR);
+    assert_string_equal(due(h), "r/b:cancel");
+}
+
 static void below_level_21_the_parent_waits(void **state)
 {
     fail_nested_restore(*state, 20);
@@ -234,6 +251,7 @@ int main(void)
         TEST(a_root_is_retained_for_its_descendants),
         TEST(a_failing_restore_lets_that_of_the_parent_begin),
         TEST(the_released_restore_may_also_end_last),
+        TEST(the_parents_rows_stay_for_a_service_in_between),
         TEST(below_level_21_the_parent_waits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

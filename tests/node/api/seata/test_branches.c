@@ -192,12 +192,15 @@ static void a_branch_that_did_nothing_is_not_called(void **state)
     for (size_t i = 0; i < sizeof statuses / sizeof statuses[0]; i++) {
         char xid[128];
         peer_begin(&tm, 60000, xid);
-        const struct seata_message *m = ask(SEATA_BRANCH_REGISTER, xid, "t:20", "{\"autoCommit\":false}");
+        const struct seata_message xa = {.type = SEATA_BRANCH_REGISTER,
+                                         .xid = bytes_of(xid),
+                                         .branch_type = SEATA_XA,
+                                         .resource = bytes_of("jdbc:probe")};
+        const struct seata_message *m = peer_ask(&rm, &xa); /* its report has the default type, AT */
         assert_int_equal(m->result, SEATA_SUCCESS);
         const struct seata_message report = {.type = SEATA_BRANCH_REPORT,
                                              .xid = bytes_of(xid),
                                              .branch_id = m->branch_id,
-                                             .branch_type = SEATA_XA,
                                              .branch_status = statuses[i]};
         assert_int_equal(peer_ask(&rm, &report)->result, SEATA_SUCCESS);
         assert_int_equal(peer_status(&tm, SEATA_ROLLBACK, xid), SEATA_GLOBAL_ROLLBACKED);
