@@ -120,6 +120,8 @@ static void set_step(struct fields *step, const struct assent_bytes *cells)
     set_text(step, SAGA_STEP_ACTION_URL, cells[OUTBOX_URL]);
     if (cells[OUTBOX_URL].size == 0)
         (void)snprintf(step->why, OUTBOX_ERROR_BYTES, "url: the message would have no recipient");
+    else if (base64.base == NULL && cells[OUTBOX_PAYLOAD_SIZE].base != NULL) /* to_base64() only warns */
+        (void)snprintf(step->why, OUTBOX_ERROR_BYTES, "payload_bytes: raise the server's max_allowed_packet");
     else if (text.base != NULL && base64.base != NULL)
         (void)snprintf(step->why, OUTBOX_ERROR_BYTES, "payload, payload_bytes: one of them must be NULL");
     else if (text.base != NULL && text.size > 0)

@@ -64,6 +64,10 @@ enum sm_outbox_parent sm_outbox_check_parent(struct sm *sm, const struct sm_outb
                                              struct assent_bytes xid, struct assent_bytes branch,
                                              struct sm_outbox_tree *last);
 
+/* Has this xid begun so long after a row of this age that the row's parent was an earlier transaction? */
+bool sm_outbox_is_parent_replaced(struct sm *sm, const struct sm_outbox *outbox, struct assent_bytes xid,
+                                  int64_t age_ms);
+
 /* As sm_outbox_next(), among the outboxes that this COMMAND_RESOURCE_REMOVE would unregister. */
 bool sm_outbox_next_removed(struct sm *sm, struct assent_bytes command, struct sm_outbox *outbox);
 /* Does the command give a prepared message its position among the rows of an outbox?  Then `key` is set.

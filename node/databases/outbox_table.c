@@ -102,8 +102,8 @@
 #define FIRST_ROW "where xid = {0} and concat(state) = 'ready'"
 #define FETCH(bytes_and_newline, index)                                                                      \
     "select xid, url, ordering_key, payload, replace(" bytes_and_newline ", ''), "                           \
-    "headers, options, step_options, parent, parent_branch from {table} " index                              \
-    "where xid in ({*}) and concat(state) = 'ready' and " IS_OWNER " and exists "                            \
+    "headers, options, step_options, parent, parent_branch, octet_length(payload_bytes), " AGE_MS            \
+    " from {table} " index "where xid in ({*}) and concat(state) = 'ready' and " IS_OWNER " and exists "     \
     "(select 1 from {table} " FIRST_ROW ") order by position + 0"
 #define LOOKUP_ROW                                                                                           \
     "select state, error from " OWNERS " a left join {table} o on xid = {0} and url <> '" OUTBOX_VOID_URL    \

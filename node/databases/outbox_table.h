@@ -61,7 +61,9 @@ enum outbox_column {
     OUTBOX_OPTIONS,
     OUTBOX_STEP_OPTIONS,
     OUTBOX_PARENT,
-    OUTBOX_PARENT_BRANCH
+    OUTBOX_PARENT_BRANCH,
+    OUTBOX_PAYLOAD_SIZE, /* of payload_bytes */
+    OUTBOX_AGE_MS
 };
 /* DETAIL is the owner of a submitted row, the parent of a waiting one, and 1 if a held one must stay. */
 enum outbox_sweep_column { SWEEP_STATE, SWEEP_XID, SWEEP_POSITION, SWEEP_DETAIL, SWEEP_PARENT_BRANCH };

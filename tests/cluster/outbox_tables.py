@@ -298,6 +298,53 @@ def check_parents(w: World) -> None:
     w.expect("/late-command", 2)
 
 
+def skip_parked_row(w: World, xid: str, cause: str) -> None:
+    w.await_states(parked=1)
+    assert cause in w.list_rows()[xid]["lastError"], w.list_rows()
+    w.cluster.ctl("outbox", "skip", "shop", xid, "--by", "ann", "--reason", "wrong", check=True)
+    w.await_states()
+
+
+def check_reused_parent(w: World) -> None:
+    """The row is so much older than the transaction that its parent was an earlier one with that xid."""
+    w.cluster.call("POST", "/transaction/begin", {"xid": "reused"})
+    w.cluster.call("POST", "/transaction/commit", {"xid": "reused"})
+    w.run(w.insert("/reused", 1, xid="old", parent="reused", created_at="2020-01-01"))
+    skip_parked_row(w, "old", "a later one has its xid")
+
+
+def check_ordered_branches(w: World) -> None:
+    """A database whose turn follows a repeated confirm does not hold the message on which that confirm may depend."""
+    branches = [{"branch": "a", "confirmUrl": "http://127.0.0.1:1/", "cancelUrl": "http://127.0.0.1:1/"},
+                {"branch": "b", "resource": "shop"}]
+    w.cluster.call("POST", "/transaction/begin", {"xid": "ordered", "mode": "XA", "order": "forward", "branches": branches,
+                                                  "retryBaseMs": 20})
+    w.cluster.call("POST", "/transaction/commit", {"xid": "ordered", "prepared": True})
+    w.run(w.insert("/ordered", 1, parent_branch="ordered"), w.insert("/ordered", 2, "k", parent_branch="unknown"))
+    until(lambda: len(w.receiver.list_bodies("/ordered")) == 2, "both arrive")
+    w.cluster.call("POST", "/transaction/ordered/force", {"by": "ann", "reason": "a test", "override": True})
+    w.await_states()
+
+
+def check_small_packets(w: World) -> None:
+    """to_base64() gives NULL for a result above this limit, which is not a tombstone."""
+    if w.is_postgresql:
+        return
+
+    def set_limit(size: str) -> None:
+        w.database.execute(f"set global max_allowed_packet = {size}")
+        w.cluster.nodes[0].stop()  # a session keeps its limit
+        w.cluster.nodes[0].start()
+        w.create()
+
+    usual = w.database.execute("select @@global.max_allowed_packet")
+    set_limit("1048576")
+    w.run("insert into assent_outbox (xid, url, ordering_key, payload_bytes) "
+          f"values ('wide', '{w.receiver.url}/wide', 'k', repeat('x', 800000))")
+    skip_parked_row(w, "wide", "max_allowed_packet")
+    set_limit(usual)
+
+
 def check_prepared_parents(w: World) -> None:
     """A prepared message waits for its global transaction, as a row does."""
     names = w.cluster.call("POST", "/resource/shop/outbox", {})
@@ -564,6 +611,7 @@ def check_other_clusters(w: World) -> None:
 
 
 CHECKS = [check_content, check_open_senders, check_stamps, check_long_import, check_search_path, check_parking, check_parents,
+          check_reused_parent, check_ordered_branches, check_small_packets,
           check_prepared_parents, check_long_sweep, check_removal, check_moved_resource, check_restored_database,
           check_engine, check_dropped_table, check_retirement, check_namespaces, check_repeated_rows, check_restart,
           check_other_clusters]

@@ -121,11 +121,15 @@ static const struct entry *find_before(const struct relay_batch *batch, const st
 
 /* Plan the change of a row that is not to be submitted now.  False: it is. */
 static bool set_aside(struct relay_table *t, const struct entry *entry, const struct assent_bytes *cells,
-                      struct sm_outbox_tree *tree)
+                      int64_t age_ms, struct sm_outbox_tree *tree)
 {
-    const enum sm_outbox_parent parent = sm_outbox_check_parent(
-        t->relay->node->sm, &t->table.stored, cells[OUTBOX_PARENT], cells[OUTBOX_PARENT_BRANCH], tree);
-    if (parent == SM_PARENT_ROLLED_BACK)
+    struct sm *sm = t->relay->node->sm;
+    const enum sm_outbox_parent parent =
+        sm_outbox_check_parent(sm, &t->table.stored, cells[OUTBOX_PARENT], cells[OUTBOX_PARENT_BRANCH], tree);
+    if (cells[OUTBOX_PARENT].base != NULL &&
+        sm_outbox_is_parent_replaced(sm, &t->table.stored, cells[OUTBOX_PARENT], age_ms))
+        round_park(t, entry->xid, "parent: that transaction is forgotten, and a later one has its xid");
+    else if (parent == SM_PARENT_ROLLED_BACK)
         (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_DELETED);
     else if (parent == SM_PARENT_OPEN)
         (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_WAITING);
@@ -157,13 +161,14 @@ void batch_submit(struct relay_table *t, const struct databases_answer *rows)
         entry->key_hash = XXH3_64bits(cells[OUTBOX_KEY].base, cells[OUTBOX_KEY].size);
         (void)snprintf(entry->xid, sizeof entry->xid, "%s", outbox_get_text(rows, batch->n, OUTBOX_XID));
         const struct entry *before = find_before(batch, rows, batch->n);
+        const int64_t age_ms = strtoll(outbox_get_text(rows, batch->n, OUTBOX_AGE_MS), NULL, 10);
         if (bytes_equal(cells[OUTBOX_URL], bytes_of(OUTBOX_VOID_URL)))
             (void)round_add_change(t, entry->xid, OUTBOX_READY, OUTBOX_DELETED);
         else if (sm_outbox_check_message(sm, &t->table.stored, cells[OUTBOX_XID], 0) != SM_MESSAGE_ABSENT)
             (void)propose_row(t, entry, cells, NULL, &command); /* a repetition, unless it is refused */
         else if (before != NULL && !before->leads)
             t->more = true; /* it stays ready until the change of that row is written */
-        else if (!set_aside(t, entry, cells, &tree))
+        else if (!set_aside(t, entry, cells, age_ms, &tree))
             entry->leads = propose_row(t, entry, cells, before, &command);
     }
     codec_writer_close(&command);

@@ -239,7 +239,8 @@ enum sm_outbox_message sm_outbox_check_message(struct sm *sm, const struct sm_ou
     return t.finished_us <= time_us ? SM_MESSAGE_ENDED : SM_MESSAGE_ENDED_LATER;
 }
 
-enum { OPEN_DATABASE = 1, OPEN_SERVICE = 2, REPEATED_SERVICE = 4 };
+#define CONFIRM_ERRORS_MAX 4 /* about seven seconds by default */
+enum { OPEN_DATABASE = 1, OPEN_SERVICE = 2, STUCK_SERVICE = 4 };
 
 /* The kinds of branches that have yet to commit, in this transaction and below it. */
 static unsigned find_open_branches(struct store_txn *store, struct assent_bytes xid)
@@ -256,10 +257,13 @@ static unsigned find_open_branches(struct store_txn *store, struct assent_bytes 
         branch_progress_load(store, xid, i, &t, &plan, &progress);
         if (plan.url[SM_OP_CONFIRM].size == 0 || progress.status == BRANCH_CONFIRMED)
             continue;
-        if (database_has(&plan) && t.mode == TXN_MODE_XA)
+        if (database_has(&plan) && t.mode == TXN_MODE_AT) /* its rows are visible already */
+            continue;
+        if (database_has(&plan) && progress.status != BRANCH_REGISTERED) /* else it follows another branch */
             return OPEN_DATABASE;
-        if (!database_has(&plan)) /* the rows of AT are visible already */
-            found |= progress.attempts > 0 ? REPEATED_SERVICE : OPEN_SERVICE;
+        const bool is_stuck = progress.attempts > progress.errors || progress.errors >= CONFIRM_ERRORS_MAX ||
+                              (progress.attempts > 0 && t.status == TXN_SUSPENDED);
+        found |= is_stuck ? STUCK_SERVICE : OPEN_SERVICE;
     }
     struct store_key *children = nest_list_children(store, xid, &t, &n);
     for (uint32_t i = 0; i < n && (found & OPEN_DATABASE) == 0; i++)
@@ -268,7 +272,7 @@ static unsigned find_open_branches(struct store_txn *store, struct assent_bytes 
     return found;
 }
 
-/* A confirm that has to be repeated may depend on the message, so it ends the wait for services. */
+/* A confirm that is ongoing or keeps failing may depend on the message, so it ends the wait for services. */
 static bool is_tree_committing(struct store_txn *store, struct assent_bytes xid, struct sm_outbox_tree *last)
 {
     struct txn t;
@@ -299,6 +303,21 @@ enum sm_outbox_parent sm_outbox_check_parent(struct sm *sm, const struct sm_outb
     const enum sm_outbox_parent parent =
         xid.base != NULL ? outbox_check_parent(store, sm_level(sm), stored, branch) : SM_PARENT_COMMITTED;
     return parent == SM_PARENT_COMMITTED && is_tree_committing(store, stored, last) ? SM_PARENT_OPEN : parent;
+}
+
+bool sm_outbox_is_parent_replaced(struct sm *sm, const struct sm_outbox *outbox, struct assent_bytes xid,
+                                  int64_t age_ms)
+{
+    struct store_txn *store = sm_read(sm);
+    struct store_key k;
+    struct apply query;
+    struct txn t;
+    const int64_t margin_ms = retention_us(store) / 2000; /* an xid is free only after the whole retention */
+    const struct assent_bytes stored = scope_xid(&k, outbox, xid);
+    if (age_ms <= margin_ms || stored.size == 0 || !txn_load(store, stored, &t))
+        return false;
+    sm_begin_query(sm, &query);
+    return age_ms - margin_ms > (sm_wall_us(sm) - wall_of(query.wall, t.created_us)) / 1000;
 }
 
 bool sm_outbox_find_restored(struct sm *sm, struct assent_bytes xid, struct sm_outbox *out)
