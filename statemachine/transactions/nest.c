@@ -521,7 +521,7 @@ static bool has_services_below(struct store_txn *store, struct assent_bytes xid,
 }
 
 /* A row of an ancestor can keep a restore from succeeding, for example by a foreign key.  The ancestor's rows
- * stay for the services that may rely on them: those below it, and its own if it has an order. */
+ * stay for the services below it, which may rely on them. */
 static void release_ancestors(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     struct txn up;
@@ -533,7 +533,6 @@ static void release_ancestors(struct apply *a, struct assent_bytes xid, const st
     while (at.size > 0 && txn_load(a->txn, key_bytes(&at), &up) && up.status == TXN_ROLLING_BACK) {
         const struct assent_bytes own = key_bytes(&at);
         if (up.mode == TXN_MODE_AT && !up.releases_at && !has_services_below(a->txn, own, &up) &&
-            (up.order == TXN_PARALLEL || !has_open_cancel(a->txn, own, &up, false)) &&
             phase_two_release_at(a, own, &up))
             txn_save(a, own, &up);
         key_init(&at);

@@ -139,9 +139,25 @@ void phase_two_await_children(struct apply *a, struct assent_bytes xid, struct t
         t->releases = all_put(a, xid, t, SM_OP_CANCEL, a->now_us, SELECT_RELEASED) > 0;
 }
 
+/* Does its order put the cancel of a service before the restore of an AT branch? */
+static bool has_service_before_at(struct apply *a, struct assent_bytes xid, const struct txn *t)
+{
+    struct branch_plan plan;
+    bool has_service = false;
+    for (uint32_t n = 0; t->order != TXN_PARALLEL && n < t->branches; n++) {
+        const uint32_t i = goes_up(t) ? n : t->branches - 1 - n;
+        if (!branch_plan_load_head(a->txn, xid, i, &plan) || left_alone(a, xid, t, i))
+            continue;
+        if (has_service && is_at(&plan))
+            return true;
+        has_service |= !database_has(&plan) && plan.url[SM_OP_CANCEL].size > 0;
+    }
+    return false;
+}
+
 bool phase_two_release_at(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
-    if (t->status != TXN_ROLLING_BACK || !t->waits || t->releases_at)
+    if (t->status != TXN_ROLLING_BACK || !t->waits || t->releases_at || has_service_before_at(a, xid, t))
         return false;
     t->releases_at = all_put(a, xid, t, SM_OP_CANCEL, a->now_us, SELECT_AT) > 0;
     return t->releases_at;

@@ -19,8 +19,8 @@ bool phase_two_is_released(const struct txn *t, const struct branch_plan *plan);
 bool phase_two_aside(const struct txn *t, const struct branch_plan *plan);
 /* It is decided for rollback and has children: make only the released branches due.  Does not save. */
 void phase_two_await_children(struct apply *a, struct assent_bytes xid, struct txn *t);
-/* If it still waits for its children, make the restores of its AT branches due.  False: nothing has changed.
- * Does not save. */
+/* If it still waits for its children, make the restores of its AT branches due, unless a service must
+ * come first.  False: nothing has changed.  Does not save. */
 bool phase_two_release_at(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* Does it confirm steps?  Those may read what its prepared branches and its descendants have written. */
 bool phase_two_may_hold_confirms(struct apply *a, struct assent_bytes xid, const struct txn *t);

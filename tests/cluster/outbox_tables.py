@@ -315,10 +315,11 @@ def check_reused_parent(w: World) -> None:
 
 def check_ordered_branches(w: World) -> None:
     """A database whose turn follows a repeated confirm does not hold the message on which that confirm may depend."""
+    if not w.is_postgresql:  # it takes ten seconds
+        return
     branches = [{"branch": "a", "confirmUrl": "http://127.0.0.1:1/", "cancelUrl": "http://127.0.0.1:1/"},
                 {"branch": "b", "resource": "shop"}]
-    w.cluster.call("POST", "/transaction/begin", {"xid": "ordered", "mode": "XA", "order": "forward", "branches": branches,
-                                                  "retryBaseMs": 20})
+    w.cluster.call("POST", "/transaction/begin", {"xid": "ordered", "mode": "XA", "order": "forward", "branches": branches})
     w.cluster.call("POST", "/transaction/commit", {"xid": "ordered", "prepared": True})
     w.run(w.insert("/ordered", 1, parent_branch="ordered"), w.insert("/ordered", 2, "k", parent_branch="unknown"))
     until(lambda: len(w.receiver.list_bodies("/ordered")) == 2, "both arrive")

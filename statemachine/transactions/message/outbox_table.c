@@ -239,11 +239,11 @@ enum sm_outbox_message sm_outbox_check_message(struct sm *sm, const struct sm_ou
     return t.finished_us <= time_us ? SM_MESSAGE_ENDED : SM_MESSAGE_ENDED_LATER;
 }
 
-#define CONFIRM_ERRORS_MAX 4 /* about seven seconds by default */
+#define CONFIRM_WAIT_US 10000000
 enum { OPEN_DATABASE = 1, OPEN_SERVICE = 2, STUCK_SERVICE = 4 };
 
 /* The kinds of branches that have yet to commit, in this transaction and below it. */
-static unsigned find_open_branches(struct store_txn *store, struct assent_bytes xid)
+static unsigned find_open_branches(struct store_txn *store, struct assent_bytes xid, int64_t now_us)
 {
     struct txn t;
     struct branch_plan plan;
@@ -261,20 +261,20 @@ static unsigned find_open_branches(struct store_txn *store, struct assent_bytes 
             continue;
         if (database_has(&plan) && progress.status != BRANCH_REGISTERED) /* else it follows another branch */
             return OPEN_DATABASE;
-        const bool is_stuck = progress.attempts > progress.errors || progress.errors >= CONFIRM_ERRORS_MAX ||
-                              (progress.attempts > 0 && t.status == TXN_SUSPENDED);
+        const bool is_stuck = progress.attempts > 0 && now_us - t.decided_us > CONFIRM_WAIT_US;
         found |= is_stuck ? STUCK_SERVICE : OPEN_SERVICE;
     }
     struct store_key *children = nest_list_children(store, xid, &t, &n);
     for (uint32_t i = 0; i < n && (found & OPEN_DATABASE) == 0; i++)
-        found |= find_open_branches(store, key_bytes(&children[i]));
+        found |= find_open_branches(store, key_bytes(&children[i]), now_us);
     free(children);
     return found;
 }
 
-/* A confirm that is ongoing or keeps failing may depend on the message, so it ends the wait for services. */
-static bool is_tree_committing(struct store_txn *store, struct assent_bytes xid, struct sm_outbox_tree *last)
+/* A confirm that is repeated for long may depend on the message, so it ends the wait for services. */
+static bool is_tree_committing(struct sm *sm, struct assent_bytes xid, struct sm_outbox_tree *last)
 {
+    struct store_txn *store = sm_read(sm);
     struct txn t;
     if (xid.size == 0 || !txn_load(store, xid, &t))
         return false;
@@ -283,7 +283,7 @@ static bool is_tree_committing(struct store_txn *store, struct assent_bytes xid,
     const struct store_key top = nest_find_top(store, xid, &t);
     const uint64_t hash = XXH3_64bits(key_bytes(&top).base, top.size);
     if (hash != last->hash) {
-        const unsigned found = find_open_branches(store, key_bytes(&top));
+        const unsigned found = find_open_branches(store, key_bytes(&top), sm_time_us(sm));
         *last = (struct sm_outbox_tree){hash, (found & OPEN_DATABASE) != 0 || found == OPEN_SERVICE};
     }
     return last->is_committing;
@@ -302,7 +302,7 @@ enum sm_outbox_parent sm_outbox_check_parent(struct sm *sm, const struct sm_outb
     const struct assent_bytes stored = scope_xid(&k, outbox, xid.base != NULL ? xid : branch);
     const enum sm_outbox_parent parent =
         xid.base != NULL ? outbox_check_parent(store, sm_level(sm), stored, branch) : SM_PARENT_COMMITTED;
-    return parent == SM_PARENT_COMMITTED && is_tree_committing(store, stored, last) ? SM_PARENT_OPEN : parent;
+    return parent == SM_PARENT_COMMITTED && is_tree_committing(sm, stored, last) ? SM_PARENT_OPEN : parent;
 }
 
 bool sm_outbox_is_parent_replaced(struct sm *sm, const struct sm_outbox *outbox, struct assent_bytes xid,

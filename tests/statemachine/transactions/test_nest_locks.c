@@ -229,6 +229,30 @@ static void the_parents_rows_stay_for_a_service_in_between(void **state)
     assert_string_equal(due(h), "r/b:cancel");
 }
 
+static void they_stay_for_its_own_service_only_if_that_comes_first(void **state)
+{
+    struct sm_harness *h = *state;
+    register_database(h, 21);
+    for (const char *const *order = (const char *const[]){"reverse", "forward", NULL}; *order != NULL;
+         order++) {
+        char fields[256];
+        const char child[] = {(*order)[0], 0};
+        snprintf(fields, sizeof fields,
+                 "'mode':'AT','order':'%s','branches':[{'branch':'b','resource':'a'},"
+                 "{'branch':'s','confirmUrl':'http://p/c','cancelUrl':'http://p/x'}]",
+                 *order);
+        begun(h, *order, "", fields);
+        begun(h, child, *order, AT_BRANCH);
+        assert_int_equal(rollback(h, *order), ASSENT_OK);
+        report(h, child, "b", CANCEL, ERROR);
+    }
+    assert_string_equal(due(h), "f/b:cancel forward/b:cancel r/b:cancel");
+    assert_int_equal(report_attempt(h, "f", "b", SM_OP_CANCEL, 1, SM_OUTCOME_SUCCESS), ASSENT_OK);
+    report(h, "forward", "b", CANCEL, SUCCESS);
+    report(h, "forward", "s", CANCEL, SUCCESS);
+    stands(h, "forward", "ROLLED_BACK");
+}
+
 static void below_level_21_the_parent_waits(void **state)
 {
     fail_nested_restore(*state, 20);
@@ -252,6 +276,7 @@ int main(void)
         TEST(a_failing_restore_lets_that_of_the_parent_begin),
         TEST(the_released_restore_may_also_end_last),
         TEST(the_parents_rows_stay_for_a_service_in_between),
+        TEST(they_stay_for_its_own_service_only_if_that_comes_first),
         TEST(below_level_21_the_parent_waits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
