@@ -93,21 +93,37 @@ def test_a_message_waits_for_every_database_of_its_tree(assent_client, bank, rec
     bank.check(100, 125)
 
 
-def test_a_message_follows_the_first_attempt_of_a_confirm_that_may_depend_on_it(assent_client, bank, receiver):
+def test_a_message_of_one_of_two_joined_aliases_is_not_reported(assent_client, resources, receiver, caplog, monkeypatch):
+    run((layer := stacks.Django("psycopg", resources[0])).open())
+    monkeypatch.setitem(django.db.connections.settings, "second", django.db.connections.settings[layer.handle])
+    try:
+        with expect_report("", "a message commits inside", caplog), assent_client.transaction(wait=90) as tx:
+            for alias in layer.handle, "second":
+                tx.join("postgresql", alias)
+                DjangoAccount.objects.using(alias).create(id=secrets.token_hex(8), balance=0)
+            assent.Outbox(assent_client, "postgresql").send(layer.handle, receiver.url, 1)
+        until(lambda: receiver == [1], "the message is delivered")
+    finally:
+        django.db.connections["second"].close()
+        del django.db.connections["second"]
+        run(layer.close())
+
+
+def test_a_message_waits_for_a_confirm_unless_that_may_depend_on_it(assent_client, bank, receiver):
     seen, outbox = [], assent.Outbox(assent_client, "postgresql")
 
     def confirm(request):
-        if not seen:
+        if len(seen) < 4:
             await_waiting_row(outbox, bank)
             seen.append(list(receiver))
         return (200 if receiver else 503), b""
 
     with servers.serve(confirm) as url, test_outbox.open_session(bank.servers[0]) as session:
-        with assent_client.transaction(wait=90) as tx:
+        with assent_client.transaction(wait=90, retry_base_ms=50, retry_cap_ms=200) as tx:
             tx.join("postgresql", session)
             outbox.send(session, receiver.url, 1)
             tx.register(confirm_url=url, cancel_url=url)
-    assert (tx.state.status, seen, receiver) == ("COMMITTED", [[]], [1])
+    assert (tx.state.status, seen, receiver) == ("COMMITTED", [[]] * 4, [1])
 
 
 @for_services("django-wsgi")

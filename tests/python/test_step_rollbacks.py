@@ -59,7 +59,7 @@ def test_a_hook_that_no_compensation_undoes_is_logged(shop, client, caplog):
     def add_hook(_):
         transaction.on_commit(lambda: None, "steps")
 
-    for inside, report in ({}, ""), ({"saga": add_hook, "undo": add_hook}, ""), ({"saga": add_hook}, "logged"):
+    for inside, report in ({}, ""), ({"saga": add_hook, "undo": add_hook}, ""), ({"saga": add_hook}, "logged"), ({}, ""):
         shop.inside = inside
         with stacks.expect_report(report, "its compensation has none", caplog):
             with contextlib.suppress(KeyError), client.transaction() as tx:
@@ -96,6 +96,7 @@ def test_joined_requests_leave_a_pooled_connection_for_steps(shop, monkeypatch):
 
     monkeypatch.setitem(django.db.connections.settings, "pooled", {"OPTIONS": {"pool": {"max_size": 3}}})
     monkeypatch.setattr(django.conf.settings, "ASSENT_DATABASES", {"postgresql": "pooled"}, raising=False)
+    monkeypatch.setattr(assent.django, "ADMISSION_SECONDS", 120)
     monkeypatch.setattr(assent.django.JoinMiddleware, "_serve_joined", serve)
     middleware, running, counts, barrier = assent.django.JoinMiddleware(None), [], [], threading.Barrier(2)
     request = django.test.RequestFactory().post("/", headers={"Assent-Transaction": "x"})

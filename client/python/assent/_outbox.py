@@ -88,6 +88,7 @@ class Pending:
         self.keys: set[str | None] = set()  # of its rows
         self.unstamped: dict[str, list[str]] = {}  # xids by table
         self.prepared: list[Prepared] = []
+        self.is_of_block = False
         self._requeued = 0
 
     def has_last_step(self) -> bool:
@@ -96,7 +97,7 @@ class Pending:
     def check_commit(self, hooks: str, own: object) -> None:
         """Call it before the commit.  The other transactions of a block's thread may be part of that block."""
         forget_message(self.database.connection)
-        if (self.tables or self.prepared) and id(self.database.connection) not in enlisted:
+        if (self.tables or self.prepared) and not self.is_of_block and id(self.database.connection) not in enlisted:
             check_sent_messages(hooks, own)
             known = get_outside_transaction(self.database.connection)
             for loss in sorted(known.losses):
@@ -363,6 +364,7 @@ class AsyncOutbox(BaseOutbox):
         pending = sender.get_pending()
         if local := enlisted.get(id(sender.database.connection)):
             local.before_commit[pending] = pending.before_commit
+            pending.is_of_block = True  # Django's hooks run when its connection has been released
         parent = None if is_independent else self._find_parent(sender.database)
         if parent is not None:
             waiting_targets.extend(hash((parent.xid, target)) for target in (url, message.ordering_key or url))

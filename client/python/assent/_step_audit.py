@@ -20,13 +20,13 @@ RECORDED_CALLS = 1000  # of each step with each set of tables, because a record 
 TRACED_CALLS = 20
 TABLE_BITS = 61
 IS_RECORDED = 1 << TABLE_BITS
+HAS_HOOKS = IS_RECORDED << 1
 
 recorded: collections.Counter[tuple[Declaration, int]] = collections.Counter()
 traced: collections.Counter[Declaration] = collections.Counter()
-# What this process has seen of each step: the tables of all its calls, those of its inner steps, and hooks.
+# What this process has seen of each step: the tables of all its calls, and those of its inner steps.
 own_tables: dict[Declaration, set[str]] = collections.defaultdict(set)
 inner_tables: dict[Declaration, set[str]] = collections.defaultdict(set)
-with_hooks: set[Declaration] = set()
 
 
 def hash_table(table: str) -> int:
@@ -36,19 +36,18 @@ def hash_table(table: str) -> int:
 async def record_tables(declaration: Declaration, call: Call, local: Local, guard_table: str) -> None:
     """A step leaves the tables that it has written in the token of its guard row, for a compensation in any process.
 
-    Its result may tell the compensation of any of them, so such a step only records that there are none.
+    Its result may tell the compensation of any of them, so such a step only records that there are none.  One
+    more bit says that it has hooks.
     """
     tables = local.written_tables or {}
     if len(own_tables[declaration]) + len(inner_tables[declaration]) < TABLE_BITS:
         own_tables[declaration].update(tables)
         inner_tables[declaration].update(local.inner_tables)
-    if local.has_hooks():
-        with_hooks.add(declaration)
     is_telling = (not tables and local.has_statements) if declaration.keeps_result else bool(tables)
-    if not is_telling or local.has_hidden_write or declaration.always_compensates:
-        return
-    token = functools.reduce(operator.or_, map(hash_table, tables), IS_RECORDED)
-    if recorded[declaration, token] < RECORDED_CALLS:
+    token = HAS_HOOKS if local.has_hooks() else 0
+    if is_telling and not local.has_hidden_write and not declaration.always_compensates:
+        token = functools.reduce(operator.or_, map(hash_table, tables), token | IS_RECORDED)
+    if token and recorded[declaration, token] < RECORDED_CALLS:
         recorded[declaration, token] += 1
         sql = f"update {guard_table} set token = ? where xid = ? and branch = ?"
         await local.database.execute(sql, token, call.xid, call.branch)
@@ -63,9 +62,9 @@ def check_missed_rows(declaration: Declaration, op: str, local: Local) -> None:
         )
 
 
-def compare_hooks(declaration: Declaration, local: Local) -> None:
+def compare_hooks(declaration: Declaration, token: int, local: Local) -> None:
     """Before the commit of a compensation."""
-    if declaration in with_hooks and not local.has_hooks():
+    if token & HAS_HOOKS and not local.has_hooks():
         warn_once(
             f"the step {declaration.name} runs a hook such as on_commit() after its own commit, and its compensation "
             "has none, so a task or mail of that hook stays: use the outbox or a confirm"

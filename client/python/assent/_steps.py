@@ -570,7 +570,7 @@ class Steps:
                     await invoke(declaration, call.op, work, stored, names)
                     work.function = declaration.callbacks[call.op]
                     if work.verdict == "RUN" and call.op == "cancel":
-                        compare_hooks(declaration, work.local)
+                        compare_hooks(declaration, work.token, work.local)
         if work.verdict == "RUN":
             check_missed_rows(declaration, call.op, work.local)
         if work.verdict == "RUN" and call.op == "cancel":

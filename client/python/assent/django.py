@@ -35,7 +35,7 @@ from ._unseen_writes import check_policy
 
 __all__ = ["JoinMiddleware", "participant", "read_request", "saga_step", "tcc_step"]
 
-ADMISSION_SECONDS = 30.0  # after which a joined request competes for the pool's last connection
+ADMISSION_SECONDS = 1.0  # then a joined request goes ahead, because an admitted one may be its caller
 F = TypeVar("F", bound=Callable[..., Any])
 
 
