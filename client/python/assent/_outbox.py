@@ -364,7 +364,7 @@ class AsyncOutbox(BaseOutbox):
         pending = sender.get_pending()
         if local := enlisted.get(id(sender.database.connection)):
             local.before_commit[pending] = pending.before_commit
-            pending.is_of_block = True  # Django's hooks run when its connection has been released
+            pending.is_of_block = True  # Django reports the commit only after the block has released it
         parent = None if is_independent else self._find_parent(sender.database)
         if parent is not None:
             waiting_targets.extend(hash((parent.xid, target)) for target in (url, message.ordering_key or url))

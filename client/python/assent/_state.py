@@ -26,12 +26,14 @@ class State:
     reason: str = ""
     outcome: str = ""
     results: Mapping[str, Any] = dataclasses.field(default_factory=dict)
-    _has_unfinished_nested: bool = dataclasses.field(default=False, compare=False, repr=False)
+    _has_unfinished_nested = False  # not a field, because applications serialize those
 
 
 def parse_state(data: Mapping[str, Any]) -> State:
     state = State(data["xid"], data["status"], data["reason"], data.get("outcome", ""), data.get("results", {}))
-    return dataclasses.replace(state, _has_unfinished_nested=True) if data.get("unfinishedNested") else state
+    if data.get("unfinishedNested"):
+        object.__setattr__(state, "_has_unfinished_nested", True)
+    return state
 
 
 def limit_wait_ms(wait: float) -> int | None:
