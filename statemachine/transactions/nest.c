@@ -486,19 +486,29 @@ static void queue_tree(struct apply *a, struct assent_bytes xid, const struct tx
         queue_put(trees, key_bytes(&top));
 }
 
-/* Has its rollback a service left to call?  With `failed_restore`: is it repeating a call to a database? */
-static bool has_open_cancel(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
-                            bool failed_restore)
+static bool has_failing_restore(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
 {
     struct branch_plan plan;
     struct branch_progress p;
     for (uint32_t i = 0; i < t->branches && branch_plan_load_head(store, xid, i, &plan); i++) {
-        if (database_has(&plan) != failed_restore || plan.url[SM_OP_CANCEL].size == 0)
+        branch_progress_load(store, xid, i, t, &plan, &p);
+        if (database_has(&plan) && p.status != BRANCH_CANCELLED && p.errors > 0)
+            return true;
+    }
+    return false;
+}
+
+static bool has_service_to_cancel(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+{
+    struct branch_plan plan;
+    struct branch_progress p;
+    for (uint32_t i = 0; i < t->branches && branch_plan_load_head(store, xid, i, &plan); i++) {
+        if (database_has(&plan) || plan.url[SM_OP_CANCEL].size == 0)
             continue;
         branch_progress_load(store, xid, i, t, &plan, &p);
         const bool was_never_tried =
             t->execute && p.status == BRANCH_REGISTERED && branch_progress_kept(store, xid, i);
-        if (p.status != BRANCH_CANCELLED && !was_never_tried && (!failed_restore || p.errors > 0))
+        if (p.status != BRANCH_CANCELLED && !was_never_tried)
             return true;
     }
     return false;
@@ -513,7 +523,7 @@ static bool has_services_below(struct store_txn *store, struct assent_bytes xid,
         const struct assent_bytes at = key_bytes(&list[i]);
         struct txn child;
         found = txn_load(store, at, &child) && !txn_ended(child.status) &&
-                (child.mode == TXN_MODE_SAGA || has_open_cancel(store, at, &child, false) ||
+                (child.mode == TXN_MODE_SAGA || has_service_to_cancel(store, at, &child) ||
                  has_services_below(store, at, &child));
     }
     free(list);
@@ -527,7 +537,7 @@ static void release_ancestors(struct apply *a, struct assent_bytes xid, const st
     struct txn up;
     struct store_key at = {.size = 0};
     if (a->level < LEVEL_BLOCKED_RESTORES || t->mode != TXN_MODE_AT || txn_stands(t) != TXN_ROLLING_BACK ||
-        t->status == TXN_STOPPED || !has_open_cancel(a->txn, xid, t, true))
+        t->status == TXN_STOPPED || !has_failing_restore(a->txn, xid, t))
         return;
     key_tail(&at, t->parent);
     while (at.size > 0 && txn_load(a->txn, key_bytes(&at), &up) && up.status == TXN_ROLLING_BACK) {
