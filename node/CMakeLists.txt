@@ -195,6 +195,7 @@ add_library(assent_node STATIC
     api/seata/seata_body.c
     api/seata/seata_branches.c
     api/seata/seata_calls.c
+    api/seata/seata_globals.c
     api/seata/seata_frame.c
     api/seata/seata_http.c
     api/seata/seata_login.c

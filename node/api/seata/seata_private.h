@@ -214,6 +214,18 @@ bool seata_is_xid(struct assent_bytes xid);
 enum request_next seata_call_continue(struct seata_call *call, const struct seata_message *m);
 /* Fail; `why` is a sentence. */
 void seata_call_fail(struct seata_call *call, int64_t failure, struct assent_bytes why);
+/* May the call be repeated after this error? */
+bool seata_call_may_rest(const struct seata_call *call, int code);
+/* Repeat the call, fail it or leave it without a response, as its operation demands. */
+enum request_next seata_call_handle_error(struct seata_call *call, int code, struct assent_bytes detail);
+
+/* ---- seata_globals.c ---- */
+
+extern const struct seata_operation seata_global_begin, seata_global_commit, seata_global_rollback,
+    seata_global_status, seata_global_report;
+
+/* Respond that the transaction is unknown.  Returns false, for an operation's write(). */
+bool seata_call_report_unknown(struct seata_call *call);
 
 /* ---- seata_branches.c ---- */
 
