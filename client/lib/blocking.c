@@ -63,6 +63,11 @@ void assent_cluster_identity(struct assent_client *client, char identity[ASSENT_
     uv_mutex_unlock(&client->mutex);
 }
 
+const char *assent_get_namespace(const struct assent_client *client)
+{
+    return client->async->ns;
+}
+
 static void answered(void *data, const struct assent_reply *reply)
 {
     struct posted *p = data;

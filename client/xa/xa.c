@@ -21,7 +21,9 @@
 #include "client/xa/coordinator.h"
 #include "client/xa/driver.h"
 
-#define TIMEOUT_MS 60000
+#define TIMEOUT_MS          60000
+#define SHORT_XID_BYTES_MIN 12 /* 71 random bits */
+#define SHORT_XID_BYTES_MAX 22
 /* How often, and with what pause, a branch is tried that the leader is finishing at this
  * moment, and the cluster asked whether it has finished what this program could not.  The first
  * pauses are short, because a commit takes no longer. */
@@ -54,6 +56,7 @@ struct assent_xa {
     uint64_t tag;                                    /* 0: not asked for yet */
     char cluster[ASSENT_CLUSTER_IDENTITY_BYTES + 1]; /* from which the tag is */
     char xid[40];
+    bool is_namespace_too_long; /* for a prepared id, so the cluster could not find the branches */
     char guard[ASSENT_GUARD_TABLE_MAX + 1];
     bool guard_required, told; /* told: the cluster knows the transaction */
     struct member *lost;       /* LOST: the branch that knows the outcome */
@@ -150,9 +153,47 @@ static bool detect_replacement(struct assent_xa *xa)
     return replaced;
 }
 
+static struct assent_bytes bytes(const char *text)
+{
+    return (struct assent_bytes){(const uint8_t *)text, strlen(text)};
+}
+
+static bool compose_name(const struct assent_xa *xa, const char *branch, struct prepared_name *name)
+{
+    const char *ns = xa->is_namespace_too_long ? "" : assent_get_namespace(xa->client);
+    return prepared_write(name, xa->tag, bytes(ns), bytes(xa->xid), (struct incarnation){0, 0},
+                          bytes(branch));
+}
+
+/* Branches are named before the cluster knows them, and so without an incarnation.  Their ids must hold the
+ * namespace and the xid, which therefore gets shorter in a namespace with a long name. */
+static bool draw_xid(struct assent_xa *xa)
+{
+    static const char digits[] = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+    uint64_t random[3];
+    struct prepared_name name;
+    if (getentropy(random, sizeof random) != 0)
+        return false;
+    xa->is_namespace_too_long = false;
+    snprintf(xa->xid, sizeof xa->xid, "xa-%016llx%016llx", (unsigned long long)random[0],
+             (unsigned long long)random[1]);
+    if (compose_name(xa, "b", &name))
+        return true;
+    for (size_t i = 0; i < SHORT_XID_BYTES_MAX; i++) {
+        xa->xid[i] = digits[random[i % 3] % (sizeof digits - 1)];
+        random[i % 3] /= sizeof digits - 1;
+    }
+    for (size_t size = SHORT_XID_BYTES_MAX; size >= SHORT_XID_BYTES_MIN; size--) {
+        xa->xid[size] = '\0';
+        if (compose_name(xa, "b", &name))
+            return true;
+    }
+    xa->is_namespace_too_long = true;
+    return true;
+}
+
 int assent_xa_begin(struct assent_xa *xa)
 {
-    uint64_t random[2];
     xa->detail[0] = '\0';
     if (xa->status != IDLE)
         return refuse(xa, ASSENT_INVALID, "the transaction before it has not ended");
@@ -163,11 +204,8 @@ int assent_xa_begin(struct assent_xa *xa)
             return rc;
         xa->detail[0] = '\0';
     }
-    if (getentropy(random, sizeof random) != 0)
+    if (!draw_xid(xa))
         return refuse(xa, ASSENT_IO, "the system gives no random numbers");
-    /* The cluster gives an xid of this form no incarnation, so branches can be named before it knows them. */
-    snprintf(xa->xid, sizeof xa->xid, "xa-%016llx%016llx", (unsigned long long)random[0],
-             (unsigned long long)random[1]);
     xa->n = 0;
     xa->told = xa->replaced = false;
     xa->status = OPEN;
@@ -179,11 +217,6 @@ static bool resource_ok(const char *name)
 {
     size_t n = strspn(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-");
     return n > 0 && n <= PREPARED_PART_BYTES_MAX && name[n] == '\0';
-}
-
-static struct assent_bytes bytes(const char *text)
-{
-    return (struct assent_bytes){(const uint8_t *)text, strlen(text)};
 }
 
 /* Fill the names of a new member; they tell it apart from the others. */
@@ -203,9 +236,7 @@ static int name_member(struct assent_xa *xa, struct member *m, const char *resou
     for (uint32_t i = 0; i < xa->n; i++)
         if (strcmp(xa->members[i].branch, branch) == 0 || xa->members[i].db.conn == m->db.conn)
             return refuse(xa, ASSENT_EXISTS, "the branch or its connection is part of it already");
-    if (strlen(branch) > PREPARED_PART_BYTES_MAX ||
-        !prepared_write(&m->db.name, xa->tag, bytes(""), bytes(xa->xid), (struct incarnation){0, 0},
-                        bytes(branch)))
+    if (strlen(branch) > PREPARED_PART_BYTES_MAX || !compose_name(xa, branch, &m->db.name))
         return refuse(xa, ASSENT_TOO_LARGE, "the name of the branch is too long for a database");
     snprintf(m->branch, sizeof m->branch, "%s", branch);
     snprintf(m->resource, sizeof m->resource, "%s", resource);
@@ -538,6 +569,9 @@ static int check_member(struct assent_xa *xa, struct member *m)
 static int two_phases(struct assent_xa *xa)
 {
     int rc = ASSENT_OK;
+    if (xa->is_namespace_too_long)
+        rc = refuse(xa, ASSENT_TOO_LARGE,
+                    "a commit in several databases needs a namespace of at most 31 bytes");
     for (uint32_t i = 0; i < xa->n && rc == ASSENT_OK; i++)
         if (xa->members[i].stage == AT_WORK)
             rc = check_member(xa, &xa->members[i]);

@@ -16,6 +16,12 @@ void assent_cluster_identity(struct assent_client *client, char identity[ASSENT_
              cluster.identity != NULL ? cluster.identity : "");
 }
 
+const char *assent_get_namespace(const struct assent_client *client)
+{
+    (void)client;
+    return "";
+}
+
 int assent_xa_coordinator_tag(struct assent_client *client, const char *resource, uint64_t *tag,
                               char detail[XA_DETAIL_BYTES])
 {

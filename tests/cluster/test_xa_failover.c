@@ -20,12 +20,12 @@
 #define ASKS    20 /* for an outcome that is not known */
 
 static struct money m;
-static struct assent_client *client;
 static bool passed;
 
 struct teller {
     pthread_t thread;
     char account[8];
+    const char *ns;
     int committed, rolled_back; /* as answered */
     bool wait_decided;
     const char *broken; /* NULL: every outcome became known */
@@ -56,13 +56,24 @@ static int transfer(struct assent_xa *xa, const struct teller *t, PGconn *pg, MY
     return rc;
 }
 
+static struct assent_client *open_client(const char *ns)
+{
+    struct assent_options options;
+    struct assent_client *client;
+    assent_options_init(&options);
+    options.endpoints = m.nodes;
+    options.ns = ns;
+    return assent_open(&client, &options) == ASSENT_OK ? client : NULL;
+}
+
 static void *work(void *data)
 {
     struct teller *t = data;
+    struct assent_client *client = open_client(t->ns);
     struct assent_xa *xa = NULL;
     PGconn *pg = money_connect_pq(m.pq_server.socket);
     MYSQL *my = money_connect_my(m.my_server.socket);
-    if (pg == NULL || my == NULL || assent_xa_open(&xa, client) != ASSENT_OK) {
+    if (client == NULL || pg == NULL || my == NULL || assent_xa_open(&xa, client) != ASSENT_OK) {
         t->broken = "open";
         return NULL;
     }
@@ -78,6 +89,7 @@ static void *work(void *data)
         transfers++;
     }
     assent_xa_close(xa);
+    assent_close(client);
     PQfinish(pg);
     mysql_close(my);
     return NULL;
@@ -90,10 +102,11 @@ static void wait_for(int n)
 
 static void what_was_answered_is_true_in_both_databases(void **state)
 {
-    struct teller tellers[THREADS] = {{.account = "t0"},
-                                      {.account = "t1"},
-                                      {.account = "t2", .wait_decided = true},
-                                      {.account = "t3", .wait_decided = true}};
+    struct teller tellers[THREADS] = {
+        {.account = "t0"},
+        {.account = "t1", .wait_decided = true},
+        {.account = "t2", .wait_decided = true, .ns = "shop"},
+        {.account = "t3", .wait_decided = true, .ns = "the-longest-name-that-fits-0031"}};
     (void)state;
     for (int i = 0; i < THREADS; i++)
         assert_int_equal(pthread_create(&tellers[i].thread, NULL, work, &tellers[i]), 0);
@@ -120,22 +133,26 @@ static void what_was_answered_is_true_in_both_databases(void **state)
     passed = true;
 }
 
+static void a_namespace_that_no_prepared_id_can_hold_is_refused(void **state)
+{
+    struct teller t = {.account = "t4", .ns = "a-name-with-one-more-byte-000032"};
+    (void)state;
+    (void)work(&t);
+    assert_int_equal(t.rolled_back, ROUNDS);
+    assert_non_null(strstr(t.detail, "at most 31 bytes"));
+    money_settles(&m, t.account, 100, t.account, 100);
+}
+
 static int setup(void **state)
 {
-    static const char *const accounts[] = {"t0", "t1", "t2", "t3", NULL};
-    struct assent_options options;
+    static const char *const accounts[] = {"t0", "t1", "t2", "t3", "t4", NULL};
     (void)state;
-    if (!money_open(&m, 3, accounts))
-        return -1;
-    assent_options_init(&options);
-    options.endpoints = m.nodes;
-    return assent_open(&client, &options) == ASSENT_OK ? 0 : -1;
+    return money_open(&m, 3, accounts) ? 0 : -1;
 }
 
 static int teardown(void **state)
 {
     (void)state;
-    assent_close(client);
     money_close(&m, !passed);
     return 0;
 }
@@ -143,6 +160,7 @@ static int teardown(void **state)
 int main(void)
 {
     money_start(&m);
-    const struct CMUnitTest tests[] = {cmocka_unit_test(what_was_answered_is_true_in_both_databases)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(what_was_answered_is_true_in_both_databases),
+                                       cmocka_unit_test(a_namespace_that_no_prepared_id_can_hold_is_refused)};
     return cmocka_run_group_tests(tests, setup, teardown);
 }
