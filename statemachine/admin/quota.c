@@ -71,13 +71,30 @@ bool quota_has_any(struct store_txn *store)
     return found;
 }
 
+static uint64_t count_open_of_mode(struct store_txn *store, struct assent_bytes ns, enum txn_mode mode)
+{
+    uint64_t n = 0;
+    for (enum txn_status status = 1; status < TXN_STATUS_NR; status++)
+        n += txn_ended(status) ? 0 : txn_count(store, ns, mode, status);
+    return n;
+}
+
 static uint64_t count_open_transactions(struct store_txn *store, struct assent_bytes ns)
 {
     uint64_t n = 0;
     for (enum txn_mode mode = 1; mode < TXN_MODE_NR; mode++)
-        for (enum txn_status status = 1; status < TXN_STATUS_NR; status++)
-            n += txn_ended(status) ? 0 : txn_count(store, ns, mode, status);
+        n += count_open_of_mode(store, ns, mode);
     return n;
+}
+
+#define LEVEL_ROW_QUOTA 22
+
+/* An open saga may wait for the message of an outbox row, so only other messages can keep that out. */
+static uint64_t count_competitors(const struct apply *a, struct assent_bytes ns)
+{
+    const bool is_row = a->command->type == COMMAND_MESSAGE_SUBMIT && arg_present(a->command, MESSAGE_OF_ROW);
+    return is_row && a->level >= LEVEL_ROW_QUOTA ? count_open_of_mode(a->txn, ns, TXN_MODE_MESSAGE)
+                                                 : count_open_transactions(a->txn, ns);
 }
 
 /* ---- what a command adds ---- */
@@ -195,7 +212,7 @@ static int check_namespace(struct apply *a, struct assent_bytes ns, enum demand 
         used[QUOTA_REQUESTS_PER_SECOND] = u.requests;
     }
     if (demand == DEMAND_TRANSACTION && q.limit[QUOTA_OPEN_TRANSACTIONS] > 0)
-        used[QUOTA_OPEN_TRANSACTIONS] = count_open_transactions(a->txn, ns);
+        used[QUOTA_OPEN_TRANSACTIONS] = count_competitors(a, ns);
     for (enum quota_kind kind = 0; kind < QUOTA_KIND_NR; kind++)
         if (q.limit[kind] > 0 && used[kind] >= q.limit[kind])
             return refuse_for_quota(a, ns, kind, used[kind], q.limit[kind]);

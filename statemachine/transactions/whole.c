@@ -10,7 +10,8 @@ void txn_callback_put(struct store_txn *store, struct assent_bytes xid, const st
 {
     const struct assent_bytes parts[] = {callback->url,    callback->name,          callback->payload,
                                          callback->parent, callback->parent_branch, callback->row_resource};
-    const size_t n = callback->parent.size > 0 || callback->row_resource.size > 0 ? 6 : 3;
+    const size_t n =
+        callback->parent.size + callback->parent_branch.size + callback->row_resource.size > 0 ? 6 : 3;
     size_t room = 0;
     for (size_t i = 0; i < n; i++)
         room += row_bytes_size(parts[i]);

@@ -371,6 +371,21 @@ def check_prepared_parents(w: World) -> None:
     assert status == 400 and "waitFor needs resource" in text, text
 
 
+def check_quota(w: World) -> None:
+    """Open sagas may wait for a row's message, so only messages keep it out."""
+    w.cluster.call("POST", "/transaction/begin", {"xid": "occupant"})
+    w.cluster.ctl("quota", "set", "openTransactions=1", check=True)
+    w.receiver.down.add("/quota")
+    w.run(w.insert("/quota", 1), w.insert("/quota", 2))
+    w.await_error("quota")
+    w.await_states(submitted=1, ready=1)
+    w.receiver.down.clear()
+    w.expect("/quota", 1, 2)
+    w.cluster.ctl("quota", "remove", check=True)
+    w.cluster.call("POST", "/transaction/rollback", {"xid": "occupant"})
+    w.await_states()
+
+
 def check_long_sweep(w: World) -> None:
     """More rows are to be deleted than one statement reads.  Their messages are forgotten."""
     w.cluster.nodes[0].stop()
@@ -612,7 +627,7 @@ def check_other_clusters(w: World) -> None:
 
 
 CHECKS = [check_content, check_open_senders, check_stamps, check_long_import, check_search_path, check_parking, check_parents,
-          check_reused_parent, check_ordered_branches, check_small_packets,
+          check_reused_parent, check_ordered_branches, check_small_packets, check_quota,
           check_prepared_parents, check_long_sweep, check_removal, check_moved_resource, check_restored_database,
           check_engine, check_dropped_table, check_retirement, check_namespaces, check_repeated_rows, check_restart,
           check_other_clusters]

@@ -29,7 +29,7 @@ from ._missed_rows import MissedRows, forget_message, get_outside_transaction
 from ._mysql import MySql
 from ._outbox_message import Message, create_message
 from ._outbox_prepared import Prepared, Preparer, requeue_all, submit_all
-from ._outbox_table import Denied, Sender, Table, read_table, stamp_rows
+from ._outbox_table import Denied, Sender, Table, build_parent_columns, read_table, stamp_rows
 from ._postgresql import PostgreSql
 from ._scope import current, install_framework_hooks, log, warn_once
 from ._transport import quote
@@ -371,12 +371,12 @@ class AsyncOutbox(BaseOutbox):
         elif local is not None and local.undone_xid and not is_independent:
             check_undoing_message(local.undone_xid, url, message.ordering_key)
         branch = None if is_independent or local is None else local.xa_branch
-        if xid := await self._send_row(sender, pending, message, parent or branch):
+        if xid := await self._send_row(sender, pending, message, awaited := parent or branch):
             return xid
-        if "steps" in message.fields and parent is not None and not self._is_at_level_16:
+        if "steps" in message.fields and awaited is not None and not self._is_at_level_16:
             await self._find_table(sender)  # which asks for the level
-        if parent is not None and self._is_at_level_16:
-            message.fields |= {"waitFor": parent.xid, "waitForBranch": parent.branch or None}
+        if self._is_at_level_16:
+            message.fields["waitFor"], message.fields["waitForBranch"] = build_parent_columns(awaited)
         elif parent is not None:
             warn_once("until the cluster is at feature level 16, a global rollback does not stop a message")
         if message.value is None and key is not None and not self._is_at_level_16 and url.startswith("kafka:"):

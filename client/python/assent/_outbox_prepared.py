@@ -84,6 +84,8 @@ class Preparer:
         try:
             prepared = await post_undecided(self._transport, "transaction/message/prepare", **fields, **database)
         except Error as error:
+            if error.code == "INVALID" and fields.get("waitForBranch") and not fields.get("waitFor"):
+                return await self._prepare(sender, {**fields, "waitForBranch": None})  # below feature level 22
             if error.code != "CONFLICT" or cached is None:
                 raise
             self._set_up = None  # the database may have moved since the cluster last identified it

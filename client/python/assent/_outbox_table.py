@@ -55,7 +55,7 @@ def build_parent_columns(parent: Call | None) -> tuple[str | None, str | None]:
     """The row of an XA branch is visible only after the decision, so it merely follows the other branches."""
     if parent is None:
         return None, None
-    return (None, parent.xid) if parent.op == "prepare" else (parent.xid, parent.branch)
+    return (None, parent.xid) if parent.op == "prepare" else (parent.xid, parent.branch or None)
 
 
 class Table(NamedTuple):

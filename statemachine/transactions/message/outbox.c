@@ -12,7 +12,8 @@
 #include "statemachine/transactions/txn_index.h"
 #include "statemachine/transactions/whole.h"
 
-#define TIMEOUT_MS_DEFAULT 10000u /* a query during the sender's transaction does no harm */
+#define TIMEOUT_MS_DEFAULT   10000u /* a query during the sender's transaction does no harm */
+#define LEVEL_PREPARED_TREES 22     /* a prepared message waits for the same commits as a row */
 
 struct assent_bytes outbox_get_argument(const struct apply *a, uint32_t field)
 {
@@ -49,7 +50,9 @@ int outbox_parse(struct apply *a, struct txn *t)
     if (t->outbox != arg_present(c, MESSAGE_DATABASE_IDENTITY) ||
         (!t->outbox && arg_present(c, MESSAGE_DATABASE_LOCATION)))
         return refuse(a, ASSENT_INVALID, "resource, databaseIdentity: the sender's database needs both");
-    if (arg_present(c, MESSAGE_WAIT_FOR) ? !t->outbox : arg_present(c, MESSAGE_WAIT_FOR_BRANCH))
+    if (arg_present(c, MESSAGE_WAIT_FOR)
+            ? !t->outbox
+            : arg_present(c, MESSAGE_WAIT_FOR_BRANCH) && (!t->outbox || a->level < LEVEL_PREPARED_TREES))
         return refuse(a, ASSENT_INVALID, "waitFor needs resource, and waitForBranch needs waitFor");
     if (!t->outbox)
         return ASSENT_OK;
@@ -117,12 +120,28 @@ enum sm_outbox_parent outbox_check_parent(struct store_txn *store, uint32_t leve
                                          : SM_PARENT_OPEN;
 }
 
-bool outbox_await_parent(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r)
+static enum sm_outbox_parent check_prepared_parent(struct apply *a, struct assent_bytes xid)
 {
     const struct txn_callback c = txn_callback_load(a->txn, xid);
+    struct sm_outbox_tree tree = {0, false};
+    struct assent_bytes ns;
+    struct store_key k;
+    (void)scoped_name(xid, &ns);
+    const enum sm_outbox_parent parent =
+        c.parent.size > 0 ? outbox_check_parent(a->txn, a->level, c.parent, c.parent_branch)
+                          : SM_PARENT_COMMITTED;
+    const struct assent_bytes sender =
+        c.parent.size > 0 ? c.parent : outbox_scope_xid(&k, ns, c.parent_branch);
+    return parent == SM_PARENT_COMMITTED && a->level >= LEVEL_PREPARED_TREES &&
+                   outbox_is_tree_committing(a->txn, sender, a->now_us, &tree)
+               ? SM_PARENT_OPEN
+               : parent;
+}
+
+bool outbox_await_parent(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r)
+{
     struct report waiting = *r;
-    switch (c.parent.size > 0 ? outbox_check_parent(a->txn, a->level, c.parent, c.parent_branch)
-                              : SM_PARENT_COMMITTED) {
+    switch (check_prepared_parent(a, xid)) {
     case SM_PARENT_COMMITTED:
         return false;
     case SM_PARENT_LOST:

@@ -28,9 +28,14 @@ void outbox_add(struct apply *a, struct assent_bytes xid, const struct txn *t);
  * that its fate does not depend on when it is read. */
 #define LEVEL_ASYNCHRONOUS_SENDS 20
 
+/* The stored form of an xid of this namespace.  Empty: no transaction can have it. */
+struct assent_bytes outbox_scope_xid(struct store_key *k, struct assent_bytes ns, struct assent_bytes xid);
 /* As sm_outbox_check_parent(), for a stored xid and without the wait for its tree. */
 enum sm_outbox_parent outbox_check_parent(struct store_txn *store, uint32_t level, struct assent_bytes xid,
                                           struct assent_bytes branch);
+/* Must a message still wait for a branch in the tree of this stored xid? */
+bool outbox_is_tree_committing(struct store_txn *store, struct assent_bytes xid, int64_t now_us,
+                               struct sm_outbox_tree *last);
 /* The query has found that the sender committed.  False: the message is to be delivered.  Otherwise its
  * global transaction has not committed, and it is saved as waiting, rolled back or suspended. */
 bool outbox_await_parent(struct apply *a, struct assent_bytes xid, struct txn *t, const struct report *r);

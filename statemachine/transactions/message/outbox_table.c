@@ -210,15 +210,13 @@ void sm_outbox_plan(struct sm *sm, const char *identity, struct sm_outbox *outbo
 
 /* ---- transactions ---- */
 
-/* Empty: no transaction can have this xid. */
-static struct assent_bytes scope_xid(struct store_key *k, const struct sm_outbox *outbox,
-                                     struct assent_bytes xid)
+struct assent_bytes outbox_scope_xid(struct store_key *k, struct assent_bytes ns, struct assent_bytes xid)
 {
     key_init(k);
     if (xid.size == 0 || xid.size > ASSENT_XID_BYTES_MAX || text_has_control(xid))
         return key_bytes(k);
-    if (outbox->ns[0] != 0) {
-        key_tail(k, bytes_of(outbox->ns));
+    if (ns.size > 0) {
+        key_tail(k, ns);
         key_u8(k, NAMESPACE_MARK);
     }
     key_tail(k, xid);
@@ -232,7 +230,8 @@ enum sm_outbox_message sm_outbox_check_message(struct sm *sm, const struct sm_ou
     struct txn t;
     if (!move_serves_namespace(sm_read(sm), bytes_of(outbox->ns))) /* its row must stay */
         return SM_MESSAGE_OPEN;
-    if (scope_xid(&k, outbox, xid).size == 0 || !txn_load(sm_read(sm), key_bytes(&k), &t))
+    if (outbox_scope_xid(&k, bytes_of(outbox->ns), xid).size == 0 ||
+        !txn_load(sm_read(sm), key_bytes(&k), &t))
         return SM_MESSAGE_ABSENT;
     if (!txn_ended(t.status))
         return SM_MESSAGE_OPEN;
@@ -272,9 +271,9 @@ static unsigned find_open_branches(struct store_txn *store, struct assent_bytes 
 }
 
 /* A confirm that is repeated for long may depend on the message, so it ends the wait for services. */
-static bool is_tree_committing(struct sm *sm, struct assent_bytes xid, struct sm_outbox_tree *last)
+bool outbox_is_tree_committing(struct store_txn *store, struct assent_bytes xid, int64_t now_us,
+                               struct sm_outbox_tree *last)
 {
-    struct store_txn *store = sm_read(sm);
     struct txn t;
     if (xid.size == 0 || !txn_load(store, xid, &t))
         return false;
@@ -283,7 +282,7 @@ static bool is_tree_committing(struct sm *sm, struct assent_bytes xid, struct sm
     const struct store_key top = nest_find_top(store, xid, &t);
     const uint64_t hash = XXH3_64bits(key_bytes(&top).base, top.size);
     if (hash != last->hash) {
-        const unsigned found = find_open_branches(store, key_bytes(&top), sm_time_us(sm));
+        const unsigned found = find_open_branches(store, key_bytes(&top), now_us);
         *last = (struct sm_outbox_tree){hash, (found & OPEN_DATABASE) != 0 || found == OPEN_SERVICE};
     }
     return last->is_committing;
@@ -299,10 +298,13 @@ enum sm_outbox_parent sm_outbox_check_parent(struct sm *sm, const struct sm_outb
         return SM_PARENT_COMMITTED;
     if (!move_serves_namespace(store, bytes_of(outbox->ns))) /* the other cluster may know it */
         return SM_PARENT_OPEN;
-    const struct assent_bytes stored = scope_xid(&k, outbox, xid.base != NULL ? xid : branch);
+    const struct assent_bytes stored =
+        outbox_scope_xid(&k, bytes_of(outbox->ns), xid.base != NULL ? xid : branch);
     const enum sm_outbox_parent parent =
         xid.base != NULL ? outbox_check_parent(store, sm_level(sm), stored, branch) : SM_PARENT_COMMITTED;
-    return parent == SM_PARENT_COMMITTED && is_tree_committing(sm, stored, last) ? SM_PARENT_OPEN : parent;
+    return parent == SM_PARENT_COMMITTED && outbox_is_tree_committing(store, stored, sm_time_us(sm), last)
+               ? SM_PARENT_OPEN
+               : parent;
 }
 
 bool sm_outbox_is_parent_replaced(struct sm *sm, const struct sm_outbox *outbox, struct assent_bytes xid,
@@ -313,7 +315,7 @@ bool sm_outbox_is_parent_replaced(struct sm *sm, const struct sm_outbox *outbox,
     struct apply query;
     struct txn t;
     const int64_t margin_ms = retention_us(store) / 2000; /* an xid is free only after the whole retention */
-    const struct assent_bytes stored = scope_xid(&k, outbox, xid);
+    const struct assent_bytes stored = outbox_scope_xid(&k, bytes_of(outbox->ns), xid);
     if (age_ms <= margin_ms || stored.size == 0 || !txn_load(store, stored, &t))
         return false;
     sm_begin_query(sm, &query);

@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import assent.client.AssentClient;
 import assent.jta.AssentJta;
 import assent.test.World;
 import com.sun.net.httpserver.HttpServer;
@@ -15,6 +16,7 @@ import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.UUID;
 import java.util.logging.Level;
 import java.util.logging.Logger;
@@ -104,6 +106,33 @@ class OutboxOrderTest {
             World.add(second, account, 1);
         });
         assertTrue(hasWaited);
+    }
+
+    /** Another cluster drains the namespace's table. */
+    @Test
+    void aPreparedMessageWaitsForTheOtherDatabase() throws Exception {
+        int account = World.openAccount(MARIADB);
+        AssentClient client = AssentClient.builder(World.NODES).namespace("ordered").build();
+        CLIENT.post("/resource/bank-a/outbox/create", Map.of());
+        World.sql(POSTGRESQL).update("insert into assent_outboxes values ('ordered', 'other', '', '', '', 'other', 0, '')");
+        List<String> sent = new ArrayList<>();
+        try (AssentJta own = new AssentJta(client)) {
+            Outbox preparing = new Outbox(client, "bank-a", own.dataSource("bank-a", World.xa(POSTGRESQL), 2));
+            DataSource slow = own.dataSource("bank-b", World.observe(XADataSource.class, World.xa(MARIADB), "b", call -> {
+                if (call.equals("before b commit")) {
+                    client.post("/transaction/message", Map.of("xid", sent.get(0)));
+                    assertDoesNotThrow(() -> World.await("it waits",
+                            () -> client.get("/transaction/" + sent.get(0)).toString().contains("not ended")));
+                    hasWaited = true;
+                }
+            }), 1);
+            new TransactionTemplate(new JtaTransactionManager((TransactionManager) own)).executeWithoutResult(status -> {
+                sent.add(preparing.send(url, key, 1));
+                World.add(slow, account, 1);
+            });
+        }
+        assertTrue(hasWaited);
+        World.await("it is delivered", () -> client.get("/transaction/" + sent.get(0)).toString().contains("COMMITTED"));
     }
 
     @ParameterizedTest

@@ -35,6 +35,9 @@ final class OutboxPreparer {
             known = known != null ? known : setUp();
             prepared = prepare(connection, known, fields);
         } catch (AssentException e) {
+            if (e.code().equals("INVALID") && fields.get("waitFor") == null && fields.remove("waitForBranch") != null) {
+                return send(connection, fields, pending); // below feature level 22
+            }
             if (!e.code().equals("CONFLICT") || known == null) {
                 throw e;
             }

@@ -106,9 +106,9 @@ public final class OutboxWriter {
             }
             lastConnection = connection;
             ordered |= key != null;
-            String branch = call != null ? call.branch() : null;
             boolean isXa = parent == null && !message.isIndependent && connection.isWrapperFor(XaTransaction.class);
-            String xid = sendRow(connection, message, parent, isXa ? connection.unwrap(XaTransaction.class).xid() : branch);
+            String branch = isXa ? connection.unwrap(XaTransaction.class).xid() : call != null ? call.branch() : null;
+            String xid = sendRow(connection, message, parent, branch);
             if (xid != null) {
                 return xid;
             }
