@@ -12,5 +12,9 @@ int sm_check_namespace(struct sm *sm, struct assent_bytes ns, const char **why);
 bool sm_has_sealed_namespace(struct sm *sm);
 /* Is this cluster responsible for a prepared branch?  Its tag decides, unless its namespace has moved. */
 bool sm_owns_prepared(struct sm *sm, const struct prepared_branch *id);
+/* May the archive of a former cluster of its namespace know the decision? */
+bool sm_is_archived_elsewhere(struct sm *sm, const struct prepared_branch *id);
+/* Has the namespace left transactions here that need an operator? */
+bool sm_has_left_doubts(struct sm *sm, struct assent_bytes ns);
 
 #endif /* STATEMACHINE_MOVE_H */

@@ -7,6 +7,8 @@
 
 #include "statemachine/move/page.h"
 #include "statemachine/resources/resource.h"
+#include "statemachine/shared/apply_admin.h"
+#include "statemachine/shared/archive_queue.h"
 #include "statemachine/shared/session.h"
 #include "statemachine/transactions/txn.h"
 
@@ -254,9 +256,12 @@ static bool export_names(struct exporter *e, enum store_table table)
 static bool export_end(struct exporter *e)
 {
     struct store_key value = {.size = 0};
+    struct archive_state archive;
+    const bool has_archive =
+        feature_level_load(e->a->txn) >= LEVEL_MOVED_DOUBTS && archive_borrow_state(e->a->txn, &archive);
     key_u64(&value, e->move.token);
     key_u64(&value, names_load_identity(e->a->txn));
-    key_u64(&value, resources_tag(e->a->txn));
+    key_u64(&value, resources_tag(e->a->txn) | (has_archive ? MOVE_TAG_ARCHIVED : 0));
     for (uint32_t i = 0; i < e->move.former_count; i++) {
         key_u64(&value, e->move.former[i].identity);
         key_u64(&value, e->move.former[i].tag);

@@ -10,6 +10,7 @@
 #include "statemachine/shared/apply_clocks.h"
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/transactions/fate.h"
+#include "statemachine/transactions/txn_index.h"
 
 /* What a message has space for. */
 #define SHOWN_ENDPOINTS_BYTES 140
@@ -86,6 +87,14 @@ static int check_request(struct apply *a, enum store_table table, bool may_begin
     return table != STORE_META ? check_counter(a, table, has_moved) : ASSENT_OK;
 }
 
+/* A namespace can leave such transactions behind only after a restore, or as the default one. */
+static bool is_flagged(const struct apply *a, uint32_t xid_field)
+{
+    const struct assent_bytes xid = arg_bytes(a->command, xid_field);
+    struct txn t;
+    return xid.size > 0 && txn_load(a->txn, xid, &t) && t.outcome != TXN_OUTCOME_NONE;
+}
+
 static bool is_command_exempt(const struct apply *a)
 {
     const struct command *c = a->command;
@@ -95,6 +104,8 @@ static bool is_command_exempt(const struct apply *a)
     case COMMAND_TXN_RESOLVE: /* an id that names no namespace stays with the cluster that issued it */
         return prepared_read(&id, arg_bytes(c, TXN_RESOLVE_PREPARED_ID)) && id.xid_size == 0 &&
                fate_owns_prepared(a->txn, &id);
+    case COMMAND_TXN_ACT:
+        return a->level >= LEVEL_MOVED_DOUBTS && is_flagged(a, TXN_ACT_XID);
     case COMMAND_BUSINESS_PAUSE:
     case COMMAND_BUSINESS_RESUME:
         return move_load(a->txn, c->session.ns, a->now_us, &m) && m.status == MOVE_ARRIVING;
@@ -106,8 +117,9 @@ static bool is_command_exempt(const struct apply *a)
 }
 
 /* What stays at the source, and what the move itself reads. */
-static bool is_query_exempt(const struct command *c)
+static bool is_query_exempt(const struct apply *a)
 {
+    const struct command *c = a->command;
     switch (c->type) {
     case QUERY_AUDIT:
     case QUERY_MOVE:
@@ -117,9 +129,9 @@ static bool is_query_exempt(const struct command *c)
     case QUERY_TXN_COUNTS:
         return arg_bool(c, QUERY_TXN_COUNTS_ALL, false);
     case QUERY_TXN:
-        return arg_bool(c, QUERY_TXN_ARCHIVE, false);
+        return arg_bool(c, QUERY_TXN_ARCHIVE, false) || is_flagged(a, QUERY_TXN_XID);
     case QUERY_TXN_LIST:
-        return arg_bool(c, QUERY_TXN_LIST_ARCHIVE, false);
+        return arg_bool(c, QUERY_TXN_LIST_ARCHIVE, false) || txn_count_flagged(a->txn, c->session.ns) > 0;
     default:
         return query_schema(c->type)->needs.reach != REACH_NAMESPACE && query_tables[c->type] == STORE_META;
     }
@@ -134,7 +146,7 @@ int move_check_command(struct apply *a)
 
 int move_check_query(struct apply *a)
 {
-    if (!a->sm->has_moves || is_query_exempt(a->command))
+    if (!a->sm->has_moves || is_query_exempt(a))
         return ASSENT_OK;
     return check_request(a, (enum store_table)query_tables[a->command->type], false);
 }
@@ -161,4 +173,14 @@ bool sm_has_sealed_namespace(struct sm *sm)
 bool sm_owns_prepared(struct sm *sm, const struct prepared_branch *id)
 {
     return fate_owns_prepared(sm_read(sm), id);
+}
+
+bool sm_is_archived_elsewhere(struct sm *sm, const struct prepared_branch *id)
+{
+    return sm->has_moves && fate_is_archived_elsewhere(sm_read(sm), id);
+}
+
+bool sm_has_left_doubts(struct sm *sm, struct assent_bytes ns)
+{
+    return sm->has_moves && ns.size <= NAMESPACE_BYTES_MAX && txn_count_flagged(sm_read(sm), ns) > 0;
 }

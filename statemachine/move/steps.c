@@ -35,16 +35,6 @@ static uint64_t count_transactions(const struct apply *a, uint32_t statuses)
     return n;
 }
 
-/* Only the source has the evidence for their review. */
-static uint64_t count_flagged(const struct apply *a)
-{
-    const struct assent_bytes ns = get_namespace(a);
-    uint64_t n = 0;
-    for (enum txn_outcome outcome = TXN_OUTCOME_UNVERIFIED; outcome < TXN_OUTCOME_NR; outcome++)
-        n += txn_count_outcome(a->txn, &ns, outcome);
-    return n;
-}
-
 bool move_remove_rows(struct store_txn *store, enum store_table table, struct assent_bytes prefix,
                       uint32_t *budget)
 {
@@ -218,7 +208,7 @@ int move_respond(struct apply *a, const struct move *m)
         write_identity(a->out, NULL, m->former[i].identity);
     codec_pair_uint(a->out, "transactions", count_transactions(a, UINT32_MAX));
     codec_pair_uint(a->out, "unfinished", count_transactions(a, txn_unfinished()));
-    codec_pair_uint(a->out, "flagged", count_flagged(a));
+    codec_pair_uint(a->out, "flagged", txn_count_flagged(a->txn, get_namespace(a)));
     codec_pair_bool(a->out, "configured", has_rows(a, STORE_BUSINESS) || has_rows(a, STORE_TOPICS));
     write_sequences(a);
     codec_cstr(a->out, "outboxes");
@@ -334,10 +324,11 @@ static int reopen_namespace(struct apply *a, struct move *m)
     return ASSENT_OK;
 }
 
-/* It stays CLOSED while something is unfinished. */
+/* It stays CLOSED while something is unfinished, or flagged: only the source has the evidence for that. */
 static int seal_namespace(struct apply *a, struct move *m)
 {
-    if (m->status == MOVE_CLOSED && count_transactions(a, txn_unfinished()) + count_flagged(a) == 0) {
+    if (m->status == MOVE_CLOSED &&
+        count_transactions(a, txn_unfinished()) + txn_count_flagged(a->txn, get_namespace(a)) == 0) {
         m->status = MOVE_SEALED;
         m->token = MAX(a->token, freeze_load_last_token(a->txn));
     }

@@ -10,8 +10,13 @@
 
 void doubt_raise(struct apply *a, struct assent_bytes xid, struct txn *t)
 {
-    const struct assent_bytes reason =
-        bytes_of("in doubt: the cluster was restored or recovered and may have lost the decision");
+    doubt_raise_because(a, xid, t,
+                        "in doubt: the cluster was restored or recovered and may have lost the decision");
+}
+
+void doubt_raise_because(struct apply *a, struct assent_bytes xid, struct txn *t, const char *why)
+{
+    const struct assent_bytes reason = bytes_of(why);
     t->outcome = TXN_OUTCOME_IN_DOUBT;
     t->restored = true;
     if (t->status == TXN_ACTIVE || t->status == TXN_RUNNING) {

@@ -43,6 +43,7 @@ bool doubt_is_marking(struct store_txn *store);
 void doubt_continue_marking(struct apply *a);
 /* An undecided transaction waits for doubt_settle().  Saves. */
 void doubt_raise(struct apply *a, struct assent_bytes xid, struct txn *t);
+void doubt_raise_because(struct apply *a, struct assent_bytes xid, struct txn *t, const char *why);
 /* It is no longer in doubt, if it was.  Does not save. */
 void doubt_clear(struct txn *t);
 

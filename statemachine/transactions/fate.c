@@ -14,6 +14,7 @@
 #include "common/codec/prepared.h"
 #include "common/codec/text.h"
 #include "statemachine/resources/resource.h"
+#include "statemachine/shared/apply_admin.h"
 #include "statemachine/shared/move_state.h"
 #include "statemachine/shared/names.h"
 #include "statemachine/shared/settings.h"
@@ -117,21 +118,36 @@ bool fate_owns_prepared(struct store_txn *store, const struct prepared_branch *i
     struct assent_bytes ns = {(const uint8_t *)id->ns, id->ns_size};
     uint8_t xid[STORED_XID_BYTES_MAX];
     struct move m;
+    struct txn t;
     bool owns = id->tag != 0 && id->tag == resources_tag(store);
     if (id->xid_size == 0 && !txn_is_indexed(store, id->incarnation))
         return owns;
-    if (id->xid_size == 0)
-        (void)scoped_name((struct assent_bytes){xid, txn_find_prepared(store, id, xid)}, &ns);
+    if (id->xid_size == 0) {
+        const struct assent_bytes stored = {xid, txn_find_prepared(store, id, xid)};
+        if (txn_load(store, stored, &t) && t.presumed && feature_level_load(store) >= LEVEL_MOVED_DOUBTS)
+            return owns; /* its record is in the default namespace, whichever it has belonged to */
+        (void)scoped_name(stored, &ns);
+    }
     (void)move_load(store, ns, 0, &m);
     for (uint32_t i = 0; i < m.former_count; i++)
-        owns = owns || (id->tag != 0 && id->tag == m.former[i].tag);
+        owns = owns || (id->tag != 0 && id->tag == (m.former[i].tag & ~MOVE_TAG_ARCHIVED));
     return owns && move_is_served(&m);
+}
+
+bool fate_is_archived_elsewhere(struct store_txn *store, const struct prepared_branch *id)
+{
+    struct move m;
+    (void)move_load(store, (struct assent_bytes){(const uint8_t *)id->ns, id->ns_size}, 0, &m);
+    for (uint32_t i = 0; i < m.former_count; i++)
+        if (id->tag != 0 && m.former[i].tag == (id->tag | MOVE_TAG_ARCHIVED))
+            return true;
+    return false;
 }
 
 /* ---- resolve ---- */
 
 /* Store a transaction without branches for an unknown xid, so that the xid cannot commit later. */
-static void record_unknown(struct apply *a, struct assent_bytes xid, struct incarnation incarnation,
+static void record_unknown(struct apply *a, struct assent_bytes xid, const struct prepared_branch *id,
                            struct txn *t)
 {
     memset(t, 0, offsetof(struct txn, raw));
@@ -140,8 +156,11 @@ static void record_unknown(struct apply *a, struct assent_bytes xid, struct inca
     t->created_us = a->now_us;
     t->retry = retry_default;
     t->presumed = t->asked = true;
-    t->incarnation = incarnation;
-    if (is_remembered(a->txn, xid, incarnation))
+    t->incarnation = id->incarnation;
+    if (fate_is_archived_elsewhere(a->txn, id))
+        doubt_raise_because(a, xid, t,
+                            "in doubt: the archive of the namespace's former cluster may have the decision");
+    else if (is_remembered(a->txn, xid, id->incarnation))
         txn_back(a, xid, t, bytes_of("presumed abort: a branch was prepared under an unknown xid"));
     else
         doubt_raise(a, xid, t);
@@ -190,7 +209,7 @@ int txn_resolve(struct apply *a)
         return rv;
     const struct assent_bytes xid = key_bytes(&key);
     if (!txn_load(a->txn, xid, &t))
-        record_unknown(a, xid, id.incarnation, &t);
+        record_unknown(a, xid, &id, &t);
     if (!txn_has_incarnation(&t, id.incarnation))
         return refuse(a, ASSENT_CONFLICT, "preparedId: another transaction has the xid that would record it");
     codec_map(a->out, 5);

@@ -16,5 +16,7 @@ int fate_check_tx_decision(struct apply *a, struct assent_bytes xid, const struc
 /* As sm_owns_prepared() of statemachine/move.h. */
 struct prepared_branch;
 bool fate_owns_prepared(struct store_txn *store, const struct prepared_branch *id);
+/* Has a former cluster of its namespace issued the id, and has that cluster an archive? */
+bool fate_is_archived_elsewhere(struct store_txn *store, const struct prepared_branch *id);
 
 #endif /* STATEMACHINE_FATE_H */

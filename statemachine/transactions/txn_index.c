@@ -468,3 +468,11 @@ bool txn_walk_next(struct txn_walk *w, struct txn_place *place, struct store_key
     key_tail(xid, rest);
     return true;
 }
+
+uint64_t txn_count_flagged(struct store_txn *store, struct assent_bytes ns)
+{
+    uint64_t n = 0;
+    for (enum txn_outcome outcome = TXN_OUTCOME_UNVERIFIED; outcome < TXN_OUTCOME_NR; outcome++)
+        n += txn_count_outcome(store, &ns, outcome);
+    return n;
+}

@@ -37,6 +37,8 @@ void txn_index_outcome(struct store_txn *store, struct assent_bytes xid, const s
                        enum txn_outcome from, enum txn_outcome to);
 /* How many transactions have this outcome, in a namespace or (`ns` NULL) in all. */
 uint64_t txn_count_outcome(struct store_txn *store, const struct assent_bytes *ns, enum txn_outcome outcome);
+/* The same for all outcomes, in a namespace. */
+uint64_t txn_count_flagged(struct store_txn *store, struct assent_bytes ns);
 /* How many transactions of a namespace have this mode and status; and of all
  * namespaces together. */
 uint64_t txn_count(struct store_txn *store, struct assent_bytes ns, enum txn_mode mode,

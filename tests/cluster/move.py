@@ -133,7 +133,7 @@ def the_namespace_moves_with_all_that_it_has(old: Cluster, new: Cluster, pg: Pos
     expect(move(old, new), 0, "the libraries follow it")
 
 
-def archived_transactions_move_back(old: Cluster, new: Cluster, bank: str) -> None:
+def archived_transactions_move_back(old: Cluster, new: Cluster, pg: Postgres, bank: str) -> None:
     new.call("PUT", "/archive", {"resource": "db", "keepMs": 0})
     assert submit(new, bank, "order-2")["status"] == "COMMITTED"
     until(lambda: new.call("GET", "/transaction/order-2?archive=false", None, "shop").get("detailsOmitted"), "it shrinks")
@@ -142,6 +142,38 @@ def archived_transactions_move_back(old: Cluster, new: Cluster, bank: str) -> No
     assert old.call("POST", "/sequence/invoices", {}, "shop")["first"] == 5
     assert new.call("GET", "/transaction/order-2?archive=true", None, "shop")["branches"]
     assert [outbox["namespace"] for outbox in old.call("GET", "/outboxes")["outboxes"]] == ["shop"]
+    pg.execute(f"begin; prepare transaction 'assent:{new.call('GET', '/resource/db/kind')['tag']}:shop@archived:b'")
+    settle_doubt(old, pg, "shop", "archived", "former cluster")
+
+
+def settle_doubt(cluster: Cluster, pg: Postgres, namespace: str, xid: str, reason: str) -> None:
+    until(lambda: xid in cluster.ctl("txn", "list", "--all-namespaces", "outcome=IN_DOUBT").stdout, f"{xid} is in doubt")
+    for verb, text in ("show", reason), ("evidence", "SUSPENDED"):
+        expect(cluster.ctl("--namespace", namespace, "txn", verb, xid), 0, text)
+    expect(cluster.ctl("--namespace", namespace, "txn", "settle", xid, "--decision", "rollback", "--by", "ann",
+                       "--reason", "a test"), 0)
+    until(lambda: pg.execute("select count(*) from pg_prepared_xacts") == "0", "the branch is rolled back")
+
+
+def a_namespace_that_has_left_can_be_settled(a: Cluster, b: Cluster, pg: Postgres) -> None:
+    for cluster in a, b:
+        cluster.call("PUT", "/resource/db", pg.resource)
+    expect(move(a, b, "--force", namespace=""), 0)
+    a.call("POST", "/transaction/begin", {"xid": "open", "timeoutMs": 600000}, "sale")
+    a.ctl("snapshot", "save", str(a.folder / "second"), check=True)
+    a.call("POST", "/transaction/rollback", {"xid": "open"}, "sale")
+    expect(move(a, b, namespace="sale"), 0)
+    begun = a.call("POST", "/transaction/begin", {"xid": "too-long-for-a-prepared-id", "mode": "XA",
+                                                  "branches": [{"branch": "b", "resource": "db"}]}, "bank")
+    a.nodes[0].stop()
+    with Cluster(BUILD, 1, ["--orphan-after-ms", "1000"], backup=a.folder / "second") as restored:
+        until(lambda: move(restored, b, "--force", namespace="sale").returncode == 0, "the copy is fenced")
+        settle_doubt(restored, pg, "sale", "open", "restored")
+        pg.execute(f"begin; prepare transaction '{begun['preparedIds']['b']}'")
+        settle_doubt(restored, pg, "", f"/{begun['incarnation']}", "restored")
+        until(lambda: restored.call("POST", "/settings", {"presumeAbort": True, **WHY}), "nothing is in doubt",
+              tolerate=AssertionError)
+        assert restored.send("GET", "/api/v1/transaction/status/open", None, "sale")[0] == 410
 
 
 def every_protocol_names_the_target(old: Cluster, new: Cluster) -> None:
@@ -183,7 +215,7 @@ def former_clusters_are_fenced(a: Cluster, b: Cluster, c: Cluster) -> None:
 
 
 def await_level(*clusters: Cluster) -> None:
-    until(lambda: all(cluster.nodes[0].read_view().get("featureLevel", 0) >= 17 for cluster in clusters), "the levels rise")
+    until(lambda: all(cluster.nodes[0].read_view().get("featureLevel", 0) >= 22 for cluster in clusters), "the levels rise")
 
 
 def main() -> None:
@@ -200,11 +232,12 @@ def main() -> None:
         the_check_names_all_that_is_missing(old, new, pg)
         an_open_transaction_keeps_the_namespace(old, new)
         the_namespace_moves_with_all_that_it_has(old, new, pg, bank)
-        archived_transactions_move_back(old, new, bank)
+        archived_transactions_move_back(old, new, pg, bank)
         every_protocol_names_the_target(old, new)
-    with Cluster(BUILD) as a, Cluster(BUILD) as b, Cluster(BUILD) as c:
+    with Postgres() as pg, Cluster(BUILD) as a, Cluster(BUILD) as b, Cluster(BUILD) as c:
         await_level(a, b, c)
         former_clusters_are_fenced(a, b, c)
+        a_namespace_that_has_left_can_be_settled(a, b, pg)
 
 
 if __name__ == "__main__":

@@ -34,6 +34,8 @@ void prepared_row_judge(struct prepared_row *row, struct node *node)
 {
     row->fate = sm_fate(node->sm, prepared_row_xid(row), row->branch.incarnation, prepared_row_branch(row),
                         &row->status);
+    if (row->fate == SM_FATE_UNKNOWN && !row->seata && sm_is_archived_elsewhere(node->sm, &row->branch))
+        row->fate = SM_FATE_LOST;
     if (!row->seata && !sm_owns_prepared(node->sm, &row->branch)) /* its namespace has left since the scan */
         row->fate = SM_FATE_OPEN;
     if (row->seata && row->fate == SM_FATE_ROLLBACK)

@@ -65,12 +65,13 @@ static bool find_next_namespace(struct store_txn *store, const struct assent_byt
     return found;
 }
 
-/* The same without those that another cluster serves. */
+/* The same without those that another cluster serves, unless they need an operator here. */
 static bool find_next_served(struct store_txn *store, const struct assent_bytes *after,
                              struct store_key *next)
 {
     bool found = find_next_namespace(store, after, next);
-    while (found && !move_serves_namespace(store, key_bytes(next))) {
+    while (found && !move_serves_namespace(store, key_bytes(next)) &&
+           txn_count_flagged(store, key_bytes(next)) == 0) {
         const struct store_key skipped = *next;
         const struct assent_bytes name = key_bytes(&skipped);
         found = find_next_namespace(store, &name, next);
