@@ -89,6 +89,8 @@ static void hand_over(struct node *node)
     node->handed_over_ms = uv_now(node->loop);
     if (node->executor != NULL)
         executor_stop(node->executor);
+    if (node->brokers != NULL)
+        brokers_stop_publishing(node->brokers);
     raftlog_status(node->log, &status);
     if (status.role == RAFTLOG_LEADER && status.servers_n > 1) {
         node->transfer.data = node;
