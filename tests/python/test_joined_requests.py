@@ -908,3 +908,5 @@ def test_a_block_is_entered_once(client):
         pass
     with pytest.raises(ValueError, match="only once"), block:
         pass
+    with pytest.raises(TypeError, match="not a decorator"):
+        block(print)

@@ -2,6 +2,8 @@
 import asyncio
 import contextlib
 import secrets
+import subprocess
+import sys
 
 import django.db
 import pytest
@@ -22,7 +24,7 @@ from test_propagation import KEY, for_services
 import assent
 import assent.requests
 import assent.sqlalchemy
-from assent import _transaction
+from assent import _outbox_prepared, _transaction
 from assent._blocking import run
 
 client, service, caller = test_propagation.client, test_propagation.service, test_propagation.caller
@@ -91,6 +93,31 @@ def test_a_message_waits_for_every_database_of_its_tree(assent_client, bank, rec
     bank.connections[1].open and bank.connections[1].close()
     assert assent_client.state(tx.xid, wait=90).status == "COMMITTED"
     bank.check(100, 125)
+
+
+@pytest.mark.parametrize("level", [21, 22])
+def test_a_prepared_message_waits_for_the_other_database(assent_client, bank, receiver, monkeypatch, level):
+    async def post_to_older_cluster(transport, path, **fields):
+        if fields.get("waitForBranch") and not fields.get("waitFor"):
+            raise assent.Error("INVALID", "waitFor needs resource, and waitForBranch needs waitFor")
+        return await original(transport, path, **fields)
+
+    original, child, outbox = _outbox_prepared.post_undecided, secrets.token_hex(8), assent.Outbox(assent_client, "postgresql")
+    if level == 21:
+        monkeypatch.setattr(_outbox_prepared, "post_undecided", post_to_older_cluster)
+    with test_outbox.open_session(bank.servers[0]) as session, assent_client.transaction(wait=0) as tx:
+        tx.join("postgresql", session)
+        xid = outbox.send(session, receiver.url, steps=[{"actionUrl": receiver.url, "payload": 1}], timeout_ms=100)
+        assent_client.request("POST", "transaction/begin", {"xid": child, "parent": tx.xid, "mode": "XA"})
+        prepare_credit(assent_client, bank, child)
+        assent_client.request("POST", "transaction/commit", {"xid": child, "prepared": True})
+    if level == 22:
+        until(lambda: "has not ended" in assent_client.request("GET", f"transaction/{xid}")["lastError"], "it waits")
+        assert not receiver
+        bank.connections[1].close()
+    until(lambda: receiver == [1], "the message is delivered")
+    bank.connections[1].open and bank.connections[1].close()
+    assert assent_client.state(tx.xid, wait=90).status == "COMMITTED"
 
 
 def test_a_message_of_one_of_two_joined_aliases_is_not_reported(assent_client, resources, receiver, caplog, monkeypatch):
@@ -253,3 +280,15 @@ def test_a_session_that_chooses_its_engine_gets_the_joined_connection(assent_cli
                 if not commits:
                     raise KeyError
     bank.check(101, 100)
+
+
+def test_the_first_message_of_a_process_that_outlives_its_atomic_is_logged(assent_node, receiver):
+    program = """if True:
+        import sys, assent, django.conf, django.db.transaction
+        client = assent.Client(sys.argv[1], timeout=90)
+        django.conf.settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}})
+        with django.db.transaction.atomic():
+            client.message([assent.Step(sys.argv[2], "", 1)], wait=90)
+            django.db.transaction.set_rollback(True)"""
+    ended = subprocess.run([sys.executable, "-c", program, assent_node.url, receiver.url], capture_output=True, text=True)
+    assert ended.returncode == 0 and "stays although" in ended.stderr, ended.stderr

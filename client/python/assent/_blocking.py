@@ -13,7 +13,7 @@ import functools
 import threading
 import time
 from collections.abc import Callable, Coroutine, Sequence
-from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, cast
+from typing import Any, Concatenate, Generic, NoReturn, ParamSpec, TypeVar, cast
 
 import anyio
 
@@ -102,6 +102,9 @@ async def await_to_end(work: Coroutine[Any, Any, None]) -> None:
 class BlockingContext(Generic[T]):
     def __init__(self, manager: contextlib.AbstractAsyncContextManager[T]) -> None:
         self._manager = manager
+
+    def __call__(self, *function: object) -> NoReturn:
+        raise TypeError("a block of assent is not a decorator: enter it in a `with` statement within the function")
 
     def __enter__(self) -> T:
         return run(self._manager.__aenter__())

@@ -104,6 +104,9 @@ def install_early_hooks() -> None:
     with contextlib.suppress(ImportError):  # a block reports an unsupported version, and sagas do not need it
         install_sqlalchemy_hooks()
     with contextlib.suppress(ImportError):
+        if hasattr(sys.modules.get("django.db.transaction"), "atomic"):
+            install_hooks("._django_hooks")
+    with contextlib.suppress(ImportError):
         if hasattr(sys.modules.get("fastapi"), "FastAPI"):
             install_hooks(".fastapi")
 

@@ -44,33 +44,45 @@ async def fetch_state(transport: Transport, xid: str, timeout: float | None = No
     return parse_state(await transport.request("GET", f"transaction/status/{quote(xid)}", {}, timeout=timeout))
 
 
+class Poll:
+    """Pauses that grow, until a deadline."""
+
+    def __init__(self, deadline: float) -> None:
+        self._deadline, self._pause = deadline, 0.005
+
+    async def pause(self) -> float:
+        """Return the timeout of the next request, or 0 if the deadline has passed."""
+        if (left := self._deadline - time.monotonic()) <= 0:
+            return 0
+        await sleep(min(self._pause, left))
+        self._pause = min(2 * self._pause, POLL_SECONDS_MAX)
+        return max(left, 1)
+
+
 async def await_end(transport: Transport, state: State, deadline: float, *pending: str) -> State:
     """Return the latest state that was seen.  An Error would tell the caller that its request had no effect."""
-    pause = 0.01
+    poll = Poll(deadline)
     pending += "ACTIVE", "RUNNING", "COMMITTING", "ROLLING_BACK"
     while (state.status in pending or state._has_unfinished_nested) and state.outcome != "IN_DOUBT":
-        if (left := deadline - time.monotonic()) <= 0:
+        if not (timeout := await poll.pause()):
             break
-        await sleep(min(pause, left))
-        pause = min(2 * pause, POLL_SECONDS_MAX)
         with contextlib.suppress(Error):
-            state = await fetch_state(transport, state.xid, max(left, 1))
+            state = await fetch_state(transport, state.xid, timeout)
     return state
 
 
 async def await_descendants(transport: Transport, state: State, deadline: float) -> State:
     """Wait until the leader has committed the nested transactions, whose outcomes then show in the returned state.
 
-    If that is not seen in time, the status is COMMITTING.
+    If that is not seen in time, the status is COMMITTING.  Unlike `await_end()`, it does not wait for the
+    transaction's own branches, which the caller may have yet to commit.
     """
-    pause = 0.005
+    poll = Poll(deadline)
     with contextlib.suppress(Error):
-        while (left := deadline - time.monotonic()) > 0:
-            await sleep(min(pause, left))
-            pause = min(2 * pause, POLL_SECONDS_MAX)
-            tree = await transport.request("GET", f"transaction/{quote(state.xid)}/tree", {}, timeout=max(left, 1))
+        while timeout := await poll.pause():
+            tree = await transport.request("GET", f"transaction/{quote(state.xid)}/tree", {}, timeout=timeout)
             if all(node["status"] != "COMMITTING" for node in tree["nodes"] if node["depth"] > 0):
-                return await fetch_state(transport, state.xid, max(left, 1))
+                return await fetch_state(transport, state.xid, timeout)
     return dataclasses.replace(state, status="COMMITTING") if state.status == "COMMITTED" else state
 
 
@@ -85,10 +97,10 @@ async def await_outermost(transport: Transport, xid: str, deadline: float) -> bo
 
 async def await_later_cancels(transport: Transport, step: Call, done: Collection[str], deadline: float) -> bool:
     """Return whether the nested transactions and the branches after `step`, except those `done`, are undone in time."""
-    pause = 0.005
+    poll = Poll(deadline)
     with contextlib.suppress(Error):
-        while (left := deadline - time.monotonic()) > 0:
-            found = await transport.request("GET", f"transaction/{quote(step.xid)}", {}, timeout=max(left, 1))
+        while timeout := await poll.pause():
+            found = await transport.request("GET", f"transaction/{quote(step.xid)}", {}, timeout=timeout)
             branches = found.get("branches", [])
             later = list(itertools.dropwhile(lambda branch: branch["branch"] != step.branch, branches))[1:]
             if found["status"] == "ROLLED_BACK" or (
@@ -97,6 +109,4 @@ async def await_later_cancels(transport: Transport, step: Call, done: Collection
                 and all(branch["status"] == "CANCELLED" or branch["branch"] in done for branch in later)
             ):
                 return True
-            await sleep(min(pause, left))
-            pause = min(2 * pause, POLL_SECONDS_MAX)
     return False

@@ -12,11 +12,12 @@ A branch is registered before its work begins, so the cluster knows every branch
 import asyncio
 import contextlib
 import secrets
+import math
 import time
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self
 
-from ._blocking import is_blocking, is_in_event_loop, make_blocking, run, shield, sleep
+from ._blocking import is_blocking, is_in_event_loop, make_blocking, run, shield
 from ._call import Call, format_headers
 from ._commit_order import CommitOrder
 from ._database import MISSING_TABLE, Database
@@ -51,7 +52,7 @@ from ._scope import (
 )
 from ._single_use import TryHeaders
 from ._state import (
-    POLL_SECONDS_MAX,
+    Poll,
     State,
     await_descendants,
     await_end,
@@ -619,13 +620,12 @@ class AsyncTransaction(BaseTransaction):
         for _, name, local in self._members:
             if local.usage is not None and local.usage.has_old_snapshot():
                 warn_once(EARLY_READ.format(name))
-        mode, pause = "shared" if shared else "exclusive", 0.01
+        mode, poll = "shared" if shared else "exclusive", Poll(math.inf)
         lock = await post_undecided(
             self._transport, "freeze", xid=self.xid, resource=resource, mode=mode, wait_ms=int(1000 * wait)
         )
         while lock["status"] == "WAITING" or lock["waitingFor"]:  # the cluster ends the wait
-            await sleep(pause)
-            pause = min(2 * pause, POLL_SECONDS_MAX)
+            await poll.pause()
             lock = await self._transport.request("GET", f"freeze/{quote(self.xid)}/{quote(resource)}", {})
         if lock["status"] == "NONE":
             raise Error("TXN_DECIDED", f"transaction {self.xid} stopped waiting for {resource}")
