@@ -11,8 +11,8 @@ A branch is registered before its work begins, so the cluster knows every branch
 
 import asyncio
 import contextlib
-import secrets
 import math
+import secrets
 import time
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self
