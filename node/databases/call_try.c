@@ -166,7 +166,7 @@ bool call_may_commit(const struct databases_request *r)
 
 static void on_statement(struct databases_request *r, const struct conn_answer *a)
 {
-    r->call.number = a->at - r->call.opening - r->call.may_commit + 1;
+    r->call.number = r->call.numbers[a->at];
     if (strcmp(a->sqlstate, "2D000") == 0 || strcmp(a->sqlstate, "XAE07") == 0) {
         say_why(r, "it would end the transaction; " ENDS_TRANSACTION);
         call_refuse(r);
@@ -217,6 +217,34 @@ static void write_endings_count(struct databases_request *r, bool before)
     script_add(&r->script, &(struct conn_statement){.must_change = !before});
 }
 
+/* PostgreSQL reports no count for CALL and DO, so its statistics have to show that a row has changed. */
+#define CHANGED_ROWS                                                                                         \
+    "(select coalesce(sum(pg_stat_get_xact_tuples_inserted(oid) + pg_stat_get_xact_tuples_updated(oid) + "   \
+    "pg_stat_get_xact_tuples_deleted(oid)), 0)::text from pg_class where relkind = 'r')"
+#define ROWS_BEFORE "select set_config('assent.changed_rows', " CHANGED_ROWS ", true)"
+#define ROWS_AFTER                                                                                           \
+    "select where current_setting('assent.changed_rows', true) is distinct from " CHANGED_ROWS               \
+    " or not current_setting('track_counts')::boolean"
+
+static void add_statement(struct databases_request *r, const char *sql, bool must_change)
+{
+    if (sql != NULL)
+        text_cstr(&r->script.text, sql);
+    r->call.numbers[r->script.n] = (uint8_t)r->call.number;
+    script_add(&r->script, &(struct conn_statement){.prepared = true, .must_change = must_change});
+}
+
+static bool is_number(const void *data, struct assent_bytes name)
+{
+    const struct databases_request *r = data;
+    char error[CONN_ERROR_BYTES_MAX];
+    struct conn_value value;
+    if (!payload_value(r->call.payload, name, &value, error))
+        return false;
+    payload_free(&value);
+    return value.type == CONN_NUMBER;
+}
+
 /* Write one with its parameters.  NULL, or why not. */
 static const char *statement_write(struct databases_request *r, struct assent_bytes sql, bool any)
 {
@@ -224,7 +252,12 @@ static const char *statement_write(struct databases_request *r, struct assent_by
     struct conn *conn = r->slot->conn;
     const struct named_rules rules = {.postgresql = r->slot->kind == DIALECT_POSTGRESQL,
                                       .backslashes = conn->driver->backslashes(conn),
-                                      .pooled = conn->pooled};
+                                      .pooled = conn->pooled,
+                                      .is_number = is_number,
+                                      .data = r};
+    const bool is_counted = !any && rules.postgresql && named_is_routine(sql, &rules);
+    if (is_counted)
+        add_statement(r, ROWS_BEFORE, false);
     const char *error = named_parse(&r->script.text, &named, sql, &rules);
     for (uint32_t i = 0; error == NULL && i < named.n; i++) {
         struct conn_value value;
@@ -233,7 +266,9 @@ static const char *statement_write(struct databases_request *r, struct assent_by
         else if (!script_value(&r->script, value))
             error = "no memory";
     }
-    script_add(&r->script, &(struct conn_statement){.prepared = true, .must_change = !any});
+    add_statement(r, NULL, !any);
+    if (is_counted)
+        add_statement(r, ROWS_AFTER, true);
     return error;
 }
 

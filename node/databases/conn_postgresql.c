@@ -47,11 +47,13 @@ struct postgresql {
     struct watch *watch;
     uv_timer_t later; /* fires what must not fire inside a call */
     bool connecting, probing, rolling_back, in_rows, closed;
-    bool piped;   /* a pipeline is under way */
-    bool stopped; /* in it, a statement was not as it should be: the results of the others do not count */
-    uint32_t must_change, sent; /* of it: a bit for each statement that must; how many there are */
-    int8_t parsed[32];          /* of it: the place of the name that the statement gets first; -1: none */
-    char *last;                 /* what follows the pipeline */
+    bool piped;      /* a pipeline is under way */
+    bool stopped;    /* in it, a statement was not as it should be: the results of the others do not count */
+    bool describing; /* in it, the types of a new name's parameters are due */
+    uint64_t must_change; /* of it: a bit for each statement that must */
+    uint32_t sent;        /* of it: how many there are */
+    int8_t parsed[64];    /* of it: the place of the name that the statement gets first; -1: none */
+    char *last;           /* what follows the pipeline */
     struct names names;
     uint32_t pending; /* handles that are not closed yet, and the worker */
     uint32_t rows_max;
@@ -475,9 +477,9 @@ static void piped_next(struct postgresql *pg)
         name_failed(pg);
         return;
     }
-    if (*name >= 0)
-        pg->names.state[*name] = NAME_KNOWN;
-    else
+    if (*name >= 0 && (pg->describing = !pg->describing))
+        return;
+    if (*name < 0)
         pg->answer.at++;
     if (pg->answer.at == pg->sent)
         return;
@@ -506,11 +508,24 @@ static void piped_end(struct postgresql *pg)
     free(sql);
 }
 
+static enum name_state classify_name(const PGresult *description)
+{
+    /* boolean, bytea, bigint, smallint, integer, text, char, varchar, numeric, uuid, jsonb */
+    static const Oid exact[] = {16, 17, 20, 21, 23, 25, 1042, 1043, 1700, 2950, 3802};
+    int found = 0;
+    for (int i = 0; i < PQnparams(description); i++)
+        for (size_t k = 0; k < sizeof exact / sizeof exact[0]; k++)
+            found += PQparamtype(description, i) == exact[k];
+    return found == PQnparams(description) ? NAME_KNOWN : NAME_UNUSED;
+}
+
 /* False: that was all. */
 static bool piped_take(struct postgresql *pg, PGresult *result)
 {
     if (result != NULL && PQresultStatus(result) == PGRES_PIPELINE_SYNC)
         return false;
+    if (pg->describing && !pg->stopped && PQresultStatus(result) == PGRES_COMMAND_OK)
+        pg->names.state[pg->parsed[pg->answer.at]] = classify_name(result);
     if (result != NULL)
         return pg->stopped || result_take(pg, result);
     if (PQstatus(pg->handle) == CONNECTION_BAD)
@@ -597,11 +612,13 @@ static int send_prepared(struct postgresql *pg, const char *sql, const struct co
         if (st->values[i].type != CONN_NULL)
             whole = (values[i] = copy(st->values[i].text)) != NULL;
     int place = named ? names_place(&pg->names, sql) : -1, ok = whole;
+    if (place >= 0 && pg->names.state[place] == NAME_UNUSED)
+        place = -1;
     const char *name = place >= 0 ? pg->names.name[place] : NULL;
     if (ok && place >= 0 && pg->names.state[place] == NAME_NEW) {
         *parsed = (int8_t)place;
         pg->names.state[place] = NAME_SENT;
-        ok = PQsendPrepare(pg->handle, name, sql, 0, NULL);
+        ok = PQsendPrepare(pg->handle, name, sql, 0, NULL) && PQsendDescribePrepared(pg->handle, name);
     }
     if (ok && place >= 0)
         ok = PQsendQueryPrepared(pg->handle, name, (int)st->n, values, NULL, NULL, 0);
@@ -618,6 +635,7 @@ static void pipeline(struct postgresql *pg, const struct conn_statement *list, u
 {
     assert(n - 1 <= sizeof pg->parsed);
     pg->must_change = 0;
+    pg->describing = false;
     pg->sent = n - 1;
     pg->last = copy(list[n - 1].sql);
     int ok = pg->last != NULL && PQenterPipelineMode(pg->handle) == 1;
@@ -626,7 +644,7 @@ static void pipeline(struct postgresql *pg, const struct conn_statement *list, u
         char *sql = copy(list[i].sql);
         pg->parsed[i] = -1;
         ok = sql != NULL && send_prepared(pg, sql, &list[i], &pg->parsed[i]);
-        pg->must_change |= (uint32_t)list[i].must_change << i;
+        pg->must_change |= (uint64_t)list[i].must_change << i;
         free(sql);
     }
     ok = ok && PQpipelineSync(pg->handle) == 1;

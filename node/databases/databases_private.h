@@ -130,24 +130,25 @@ struct task_call {
     enum sm_op op;
     struct sm_try_options options;
     bool admitted;
-    uint64_t admitted_ended; /* of the module, when the prepared transactions were counted */
-    bool is_branch;          /* false for other requests, which use some of these fields too */
-    bool at;                 /* at://, else xa:// */
-    bool guarded;            /* its guard row is a part of it: without the row it has not committed */
-    bool retried;            /* the table of guard rows was made meanwhile */
-    bool noted;              /* the coordinator has written a guard row itself */
-    bool inspects;           /* it only reads what a confirm would find */
-    bool acknowledged;       /* the database has answered OK to the commit or rollback */
-    bool detaches;           /* the server detaches branches when it prepares them */
-    uint32_t polls;          /* for closing sessions */
-    uint32_t quiet_polls;    /* of these, the last ones that found none */
-    uint32_t number;         /* of a statement, from 1 */
-    uint32_t pauses;         /* so often it has waited for another session to end */
-    uint32_t conflicts;      /* so often the try has begun again */
-    uint32_t opening;        /* so many statements of the list come before those of the branch */
-    task_step opened;        /* gets the answer if one of these ended the list */
-    uint32_t closing;        /* the position of the first one that follows them */
-    bool may_commit;         /* MariaDB: one of the branch's statements could end a transaction */
+    uint64_t admitted_ended;     /* of the module, when the prepared transactions were counted */
+    bool is_branch;              /* false for other requests, which use some of these fields too */
+    bool at;                     /* at://, else xa:// */
+    bool guarded;                /* its guard row is a part of it: without the row it has not committed */
+    bool retried;                /* the table of guard rows was made meanwhile */
+    bool noted;                  /* the coordinator has written a guard row itself */
+    bool inspects;               /* it only reads what a confirm would find */
+    bool acknowledged;           /* the database has answered OK to the commit or rollback */
+    bool detaches;               /* the server detaches branches when it prepares them */
+    uint32_t polls;              /* for closing sessions */
+    uint32_t quiet_polls;        /* of these, the last ones that found none */
+    uint32_t number;             /* of a statement, from 1 */
+    uint8_t numbers[SCRIPT_MAX]; /* the same for each position of the list */
+    uint32_t pauses;             /* so often it has waited for another session to end */
+    uint32_t conflicts;          /* so often the try has begun again */
+    uint32_t opening;            /* so many statements of the list come before those of the branch */
+    task_step opened;            /* gets the answer if one of these ended the list */
+    uint32_t closing;            /* the position of the first one that follows them */
+    bool may_commit;             /* MariaDB: one of the branch's statements could end a transaction */
     struct prepared_name name;
     struct prepared_name alias;      /* the name without the incarnation, if a program may have used it */
     enum prepared_spelling spelling; /* of `name`, once the database has listed it */

@@ -7,6 +7,7 @@
 struct scan {
     const char *start, *at, *end;
     const struct named_rules *rules;
+    char previous; /* the last character that was neither white space nor in a comment */
 };
 
 static bool is_letter(char c)
@@ -132,15 +133,21 @@ static bool ends_transaction(const char *word, size_t size)
     return false;
 }
 
-/* Step over white space and comments, and over the next word if it is `word`. */
-static bool take_word(struct scan *s, const char *word)
+/* Step over white space and comments. */
+static void skip_space(struct scan *s)
 {
-    const size_t size = strlen(word);
     while (s->at < s->end)
         if ((unsigned char)*s->at <= ' ')
             s->at++;
         else if ((*s->at != '-' && *s->at != '/') || !skip(s))
             break;
+}
+
+/* The same, and then over the next word if it is `word`. */
+static bool take_word(struct scan *s, const char *word)
+{
+    const size_t size = strlen(word);
+    skip_space(s);
     if ((size_t)(s->end - s->at) < size || strncasecmp(s->at, word, size) != 0 || is_word(peek(s, size)) ||
         peek(s, size) == '.')
         return false;
@@ -171,6 +178,45 @@ static void placeholder_put(struct text *out, struct named *named, const struct 
         text_uint(out, named->n);
 }
 
+/* Of an operator, a cast or a subscript, which would make a parameter part of a larger expression. */
+static bool continues_expression(char c)
+{
+    return c != 0 && strchr("+-*/<>=~!@#%^&|`?:[", c) != NULL;
+}
+
+static bool take_comparison(struct scan *s)
+{
+    (void)take_word(s, "not");
+    if (take_word(s, "between") || take_word(s, "in")) {
+        (void)take_word(s, "symmetric");
+        skip_space(s);
+        s->at += peek(s, 0) == '(';
+        return true;
+    }
+    const char *from = s->at;
+    while (peek(s, 0) != 0 && strchr("<>=!", *s->at) != NULL)
+        s->at++;
+    return s->at > from;
+}
+
+/* After the parameter `name`: is it compared with another one, and are both numbers? */
+static bool compares_numbers(struct scan s, struct assent_bytes name)
+{
+    if (!s.rules->postgresql || s.rules->is_number == NULL || continues_expression(s.previous) ||
+        !take_comparison(&s))
+        return false;
+    skip_space(&s);
+    if (peek(&s, 0) != ':' || !is_letter(peek(&s, 1)))
+        return false;
+    const char *other = ++s.at;
+    while (is_word(peek(&s, 0)))
+        s.at++;
+    const struct assent_bytes other_name = {(const uint8_t *)other, (size_t)(s.at - other)};
+    skip_space(&s);
+    return !continues_expression(peek(&s, 0)) && s.rules->is_number(s.rules->data, name) &&
+           s.rules->is_number(s.rules->data, other_name);
+}
+
 /* At a colon: a parameter, or something else with colons. */
 static const char *colon_take(struct scan *s, struct text *out, struct named *named)
 {
@@ -188,6 +234,8 @@ static const char *colon_take(struct scan *s, struct text *out, struct named *na
     named->name[named->n++] = (struct assent_bytes){(const uint8_t *)s->at + 1, n - 1};
     placeholder_put(out, named, s);
     s->at += n;
+    if (compares_numbers(*s, named->name[named->n - 1]))
+        text_cstr(out, "::numeric");
     return NULL;
 }
 
@@ -200,6 +248,13 @@ const char *named_parse(struct text *out, struct named *named, struct assent_byt
     named->n = 0;
     while (s.at < s.end && error == NULL) {
         const char *from = s.at;
+        struct scan ahead = s;
+        skip_space(&ahead);
+        if (ahead.at > from) {
+            s.at = ahead.at;
+            text_put(out, from, (size_t)(s.at - from));
+            continue;
+        }
         if (skip(&s)) {
             text_put(out, from, (size_t)(s.at - from));
         } else if (is_word(*s.at)) {
@@ -219,6 +274,14 @@ const char *named_parse(struct text *out, struct named *named, struct assent_byt
         } else {
             text_char(out, *s.at++);
         }
+        s.previous = s.at[-1];
     }
     return error;
+}
+
+bool named_is_routine(struct assent_bytes sql, const struct named_rules *rules)
+{
+    const char *start = (const char *)sql.base;
+    struct scan s = {.start = start, .at = start, .end = start + sql.size, .rules = rules};
+    return take_word(&s, "call") || take_word(&s, "do");
 }

@@ -23,11 +23,16 @@ struct named_rules {
     bool postgresql;  /* else MariaDB or MySQL */
     bool backslashes; /* escape quotes in texts */
     bool pooled;      /* the session is shared with other clients: SET becomes SET LOCAL */
+    /* PostgreSQL compares two parameters as texts, so the first is cast if both are numbers.  May be NULL. */
+    bool (*is_number)(const void *data, struct assent_bytes name);
+    const void *data;
 };
 
 /* Write the statement with placeholders to `out`.  NULL, or a sentence that says what is
  * wrong with it: placeholders without names, or a command that would end the transaction. */
 const char *named_parse(struct text *out, struct named *named, struct assent_bytes sql,
                         const struct named_rules *rules);
+/* Is it a CALL or a DO? */
+bool named_is_routine(struct assent_bytes sql, const struct named_rules *rules);
 
 #endif /* NODE_NAMED_H */

@@ -2,7 +2,10 @@
  * them once: a small transaction costs it half the time then.
  *
  * A name is a hash of the statement's text.  In another session, which an undetected pooler may lend, it is
- * therefore the same statement or an error. */
+ * therefore the same statement or an error.
+ *
+ * A name keeps the types of its parameters after a column has changed its own.  It is NAME_UNUSED if one of
+ * those types, such as real or date, could then round or cut a value without an error. */
 #ifndef NODE_NAMES_H
 #define NODE_NAMES_H
 
@@ -16,7 +19,7 @@ struct names {
     char *sql[NAMES_MAX];
     char name[NAMES_MAX][NAME_BYTES_MAX]; /* what the server calls it */
     uint32_t hash[NAMES_MAX];
-    enum name_state { NAME_NEW, NAME_SENT, NAME_KNOWN } state[NAMES_MAX]; /* to the server */
+    enum name_state { NAME_NEW, NAME_SENT, NAME_KNOWN, NAME_UNUSED } state[NAMES_MAX]; /* to the server */
     uint32_t n;
     bool off; /* names do not last here: a pooler lends another session to each transaction */
 };

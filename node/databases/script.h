@@ -8,8 +8,8 @@
 #include "node/base/json.h"
 #include "node/databases/conn.h"
 
-/* A branch's own, with what goes before and after them. */
-#define SCRIPT_MAX (STATEMENTS_MAX + 8)
+/* A branch's own, each between two that count its rows, with what goes before and after them. */
+#define SCRIPT_MAX (3 * STATEMENTS_MAX + 8)
 
 struct script {
     struct text text; /* write the next statement here, then call script_add() */

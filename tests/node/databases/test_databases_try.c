@@ -154,6 +154,63 @@ static void a_late_try_is_refused(void **state)
     nothing_is_prepared();
 }
 
+static void a_migration_changes_the_types_of_parameters(void **state)
+{
+    (void)state;
+    only_for(world_postgresql, "PostgreSQL");
+    const uint32_t pool = world_resource.pool;
+    world_resource.pool = 1;
+    world_resource.revision++;
+    world_exec("create table prices (id text, price real)");
+    for (int i = 0; i < 3; i++) {
+        char xid[32];
+        snprintf(xid, sizeof xid, "migrated-%d", i);
+        /* In the same session, whose statements keep their names. */
+        struct branch b = {xid, "debit", "{\"price\": 1234567.89}",
+                           i == 1 ? "alter table prices alter price type numeric(12, 2)"
+                                  : "insert into prices values ('x', :price)",
+                           .at = false};
+        expect(world_call(SM_OP_TRY, &b), SM_OUTCOME_SUCCESS, "");
+        expect(world_call(SM_OP_CONFIRM, &b), SM_OUTCOME_SUCCESS, "");
+    }
+    assert_int_equal(world_number("select count(*) from prices where price = 1234567.89"), 1);
+    world_resource.pool = pool;
+    world_resource.revision++;
+}
+
+static void parameters_and_procedures_follow_the_same_rules_everywhere(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *statements, *payload, *error;
+    } rows[] = {
+        {TAKE " and :amount <= :limit", "\"amount\": 1000, \"limit\": 200", "statement 1: it changes no row"},
+        {TAKE " and :amount <= :limit", "\"amount\": 9, \"limit\": 200.5", ""},
+        {TAKE " and :amount between :low and :high", "\"amount\": 9, \"low\": 2, \"high\": 10", ""},
+        {TAKE " and :a < :b", "\"amount\": 1, \"a\": \"x\", \"b\": \"y\"", ""},
+        {"call take(:from, :amount)", "\"amount\": 1", ""},
+        {"?call take(:from, :amount)", "\"amount\": 9000", ""},
+        {"call take(:from, 1);call take(:from, :amount)", "\"amount\": 9000",
+         "statement 2: it changes no row"},
+        {"call take(:from, 1);selekt 1", "\"amount\": 1", "statement 2: "},
+    };
+    account("limit", "5000");
+    world_exec("create procedure take(who varchar(20), n int) %supdate account set balance = balance - n "
+               "where id = who and balance >= n%s",
+               PG("language sql as $$", ""), PG("$$", ""));
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        char xid[32], payload[128];
+        snprintf(xid, sizeof xid, "rule-%zu", i);
+        snprintf(payload, sizeof payload, "{\"from\": \"limit\", %s}", rows[i].payload);
+        struct branch b = {xid, "debit", payload, rows[i].statements, .at = false};
+        expect(world_call(SM_OP_TRY, &b), rows[i].error[0] == 0 ? SM_OUTCOME_SUCCESS : SM_OUTCOME_FAILURE,
+               rows[i].error);
+        if (rows[i].error[0] == 0)
+            expect(world_call(SM_OP_CONFIRM, &b), SM_OUTCOME_SUCCESS, "");
+    }
+    assert_string_equal(balance("limit"), "4980.0000000000");
+}
+
 static void numbers_keep_every_digit(void **state)
 {
     (void)state;
@@ -499,6 +556,8 @@ int main(void)
         cmocka_unit_test(a_late_try_is_refused),
         cmocka_unit_test(business_data_names_no_table_and_no_transaction),
         cmocka_unit_test(a_long_chinese_error_is_cut_between_characters),
+        cmocka_unit_test(a_migration_changes_the_types_of_parameters),
+        cmocka_unit_test(parameters_and_procedures_follow_the_same_rules_everywhere),
         cmocka_unit_test(numbers_keep_every_digit),
         cmocka_unit_test(refusals_leave_nothing),
         cmocka_unit_test(errors_quote_no_encrypted_parameter),
