@@ -123,13 +123,17 @@ bool decision_lacks_evidence(struct store_txn *store, struct assent_bytes xid, c
 
 /* ---- what follows ---- */
 
-static enum txn_outcome compare_skip(const struct txn *t, uint64_t found)
+#define LEVEL_LATE_TRIES 22
+
+/* A skipped cancel leaves no tombstone, so an AT try that is still running can commit afterwards. */
+static enum txn_outcome compare_skip(const struct apply *a, const struct txn *t, uint64_t found)
 {
+    const uint64_t late = t->mode == TXN_MODE_AT && a->level >= LEVEL_LATE_TRIES ? SM_FOUND_ABSENT : 0;
     const enum txn_status stands = txn_stands(t);
     const uint64_t against = stands == TXN_ROLLING_BACK ? SM_FOUND_COMMITTED
                              : stands == TXN_COMMITTING ? SM_FOUND_ROLLED_BACK
                                                         : SM_FOUND_ROLLED_BACK | SM_FOUND_ABSENT;
-    const uint64_t unproven = stands == TXN_ROLLING_BACK ? SM_FOUND_PREPARED
+    const uint64_t unproven = stands == TXN_ROLLING_BACK ? SM_FOUND_PREPARED | late
                               : stands == TXN_COMMITTING ? SM_FOUND_PREPARED | SM_FOUND_ABSENT
                                                          : 0;
     if ((found & against) != 0)
@@ -138,12 +142,13 @@ static enum txn_outcome compare_skip(const struct txn *t, uint64_t found)
 }
 
 /* One branch that has followed a decision proves it, whatever the unreadable ones show. */
-static enum txn_outcome compare_evidence(const struct txn *t, enum decision_kind kind, uint64_t found)
+static enum txn_outcome compare_evidence(const struct apply *a, const struct txn *t, enum decision_kind kind,
+                                         uint64_t found)
 {
     const bool committed = (found & SM_FOUND_COMMITTED) != 0,
                rolled_back = (found & SM_FOUND_ROLLED_BACK) != 0;
     if (kind == DECIDES_SKIP)
-        return compare_skip(t, found);
+        return compare_skip(a, t, found);
     /* A registered branch that is not prepared may still run, and the commit checks it. */
     if (kind == DECIDES_CONTINUE && (committed || (found & SM_FOUND_LOST_ROLLBACK) != 0))
         return TXN_OUTCOME_HEURISTIC;
@@ -232,7 +237,7 @@ int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t
     const struct assent_bytes detail = codec_as_bytes(codec_at(entry, EVIDENCE_DETAIL));
     const uint64_t found = codec_as_uint(codec_at(entry, EVIDENCE_FOUND));
     const enum decision_kind kind = find_kind(t, d);
-    const enum txn_outcome outcome = compare_evidence(t, kind, found);
+    const enum txn_outcome outcome = compare_evidence(a, t, kind, found);
     flag->overridden = outcome == TXN_OUTCOME_HEURISTIC;
     if (flag->overridden && !d->override) {
         const struct assent_bytes shown = text_cut(detail, REFUSAL_DETAIL_BYTES_MAX);

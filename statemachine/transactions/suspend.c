@@ -183,6 +183,21 @@ static void active_again(struct apply *a, struct assent_bytes xid, struct txn *t
     }
 }
 
+#define LEVEL_RENEWED_DEADLINES 22
+
+/* Its branches may hold locks, so it gets a new timeout if its own has passed.  A saga holds none, and one that
+ * an operator has repaired should not turn back. */
+static bool renew_deadline(struct apply *a, struct assent_bytes xid, struct txn *t)
+{
+    if (a->level < LEVEL_RENEWED_DEADLINES || !txn_two_phase(t->mode) || t->restored || t->deadline_us == 0 ||
+        (t->status != TXN_ACTIVE && t->status != TXN_RUNNING))
+        return false;
+    if (t->deadline_us <= a->now_us)
+        t->deadline_us = a->now_us + (int64_t)t->timeout_ms * 1000;
+    timer_set(a->txn, t->deadline_us, TIMER_TXN, xid);
+    return true;
+}
+
 static void branch_again(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t i,
                          struct kept *k, enum sm_op op)
 {
@@ -228,7 +243,7 @@ static void go_on(struct apply *a, struct assent_bytes xid, struct txn *t, uint3
         t->token = a->token;
     if (t->mode == TXN_MODE_SAGA)
         t->saga.retries = 0;
-    if (t->status == TXN_ACTIVE)
+    if (!renew_deadline(a, xid, t) && t->status == TXN_ACTIVE)
         active_again(a, xid, t);
     for (uint32_t i = 0; i < t->branches && t->status != TXN_ACTIVE; i++) {
         kept_load(a, xid, t, i, &k);

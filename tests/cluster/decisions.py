@@ -114,6 +114,28 @@ def a_skipped_branch_is_compared_with_its_database(cluster: Cluster, pg: Postgre
         assert response["data"].get("outcome") == outcome, response
 
 
+def a_try_that_waits_for_a_lock_may_still_commit(cluster: Cluster, pg: Postgres) -> None:
+    pg.execute("create table item (id int primary key, n int); insert into item values (1, 0)")
+    cluster.ctl("at", "enrol", "bank", "item", check=True)
+    cluster.call("PUT", "/business/add", {"mode": "AT", "branches": [
+        {"branch": "b", "resource": "bank", "statements": [{"sql": "update item set n = n + :n"}]}]}, "shop")
+    pg.execute("begin; lock table item; prepare transaction 'blocker'")
+    for xid, first, second in ("skipped", BACK, ("skip", {})), ("corrected", ("pause", {}), ("correct", {"url": "at://bank"})):
+        cluster.call("POST", "/business/add/execute", {"xid": xid, "businessData": {"n": 1}}, "shop")
+        until(lambda: pg.execute("select count(*) from pg_locks where not granted") != "0", "the try waits")
+        assert act(cluster, xid, first)[0] == 200
+        assert act(cluster, xid, second, branch="b")[1]["data"]["outcome"] == "UNVERIFIED"
+    pg.execute("rollback prepared 'blocker'")
+
+
+def a_lost_transaction_of_a_library_is_compared_with_its_rows(cluster: Cluster, pg: Postgres) -> None:
+    """The libraries of C and Java write the plain guard row, also in a namespace."""
+    xid, tag = f"xa-{'1' * 32}", cluster.call("GET", "/resource/bank/kind")["tag"]
+    pg.execute(f"insert into assent_branch (xid, branch, state, token) values ('{xid}', '01', 1, 0)")
+    cluster.call("POST", "/transaction/resolve", {"preparedId": f"assent:{tag}:shop@{xid}:02"}, "shop")
+    assert act(cluster, xid, ROLLBACK)[0] == 409
+
+
 def stage_late_vote(cluster: Cluster, pg: Postgres, xid: str, verb: str) -> None:
     """The backup has neither the child's vote nor the parent's decision."""
     debit = begin_transfer(cluster, pg, xid)
@@ -180,6 +202,8 @@ def main() -> None:
             assert cluster.call("GET", f"/transaction/{sent}/evidence", None, "shop")["suggestion"] == "COMMIT"
             check_rows(cluster, "lost", RESTORED)
             a_child_is_compared_with_its_parent(cluster)
+            a_lost_transaction_of_a_library_is_compared_with_its_rows(cluster, pg)
+            a_try_that_waits_for_a_lock_may_still_commit(cluster, pg)
 
 
 if __name__ == "__main__":

@@ -301,6 +301,21 @@ static void select_branches(struct resource_call *call, const char *table, const
                                   1, BRANCHES_MAX, REQUEST_MS, on_rows, call);
 }
 
+/* In a namespace, libraries write the scoped row, or the plain one with the token 0. */
+static void select_shared_branches(struct resource_call *call, const char *joined, const char *scope,
+                                   struct assent_bytes xid, bool postgresql)
+{
+    char sql[160], scoped[INCARNATION_KEY_BYTES];
+    snprintf(sql, sizeof sql,
+             "select branch, state from " ASSENT_GUARD_BRANCH_TABLE
+             " where xid in (%s) or xid = %s and token = 0",
+             postgresql ? "$1, $2" : "?, ?", postgresql ? "$3" : "?");
+    incarnation_write_key(scoped, xid, scope);
+    const struct assent_bytes text = bytes_of(sql), args[] = {bytes_of(joined), bytes_of(scoped), xid};
+    call->request = databases_run(call->node->databases, bytes_of(call->evidence->resource), &text, 1, args,
+                                  3, BRANCHES_MAX, REQUEST_MS, on_rows, call);
+}
+
 /* The key is that of call_identity.c.  A row under the plain xid may belong to another incarnation. */
 static void search_guard(struct resource_call *call, bool postgresql)
 {
@@ -314,9 +329,12 @@ static void search_guard(struct resource_call *call, bool postgresql)
         incarnation_write_key(key, xid, scope);
     else
         copy_text(key, sizeof key, stored_xid(e));
-    if (e->incarnation.token == 0 && ns.size > 0)
+    if (e->incarnation.token == 0 && ns.size > 0) {
         key[ns.size] = '@';
-    select_branches(call, ASSENT_GUARD_BRANCH_TABLE, xid.size == 0 ? "like" : "=", key, postgresql);
+        select_shared_branches(call, key, scope, xid, postgresql);
+    } else {
+        select_branches(call, ASSENT_GUARD_BRANCH_TABLE, xid.size == 0 ? "like" : "=", key, postgresql);
+    }
 }
 
 static void search_at(struct resource_call *call, bool postgresql)

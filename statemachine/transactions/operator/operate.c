@@ -185,6 +185,25 @@ static int act_perform(struct apply *a, struct assent_bytes xid, struct txn *t, 
     return ASSENT_INVALID;
 }
 
+#define LEVEL_CORRECTIONS_FLAGGED 22
+
+/* Call it before the correction.  Could the work have been done with the old URL or payload, without a report?
+ * A guard would then skip the corrected call, and another database would repeat the work.  A service that has
+ * failed is the usual reason for a correction, and is taken at its word. */
+static bool may_have_run(struct apply *a, struct assent_bytes xid, const struct txn *t,
+                         struct assent_bytes name)
+{
+    struct branch_plan plan;
+    struct branch_progress p;
+    uint32_t ordinal;
+    if (a->level < LEVEL_CORRECTIONS_FLAGGED || txn_stands(t) != TXN_RUNNING ||
+        !branch_load(a->txn, xid, name, &ordinal, &plan))
+        return false;
+    branch_progress_load(a->txn, xid, ordinal, t, &plan, &p);
+    return p.status != BRANCH_FAILED &&
+           (database_has(&plan) || (p.errors == 0 && arg_present(a->command, TXN_CORRECT_PAYLOAD)));
+}
+
 int act_one(struct apply *a, struct assent_bytes xid, struct txn *t, const struct order *o)
 {
     char text[ACT_NR + ASSENT_NAME_BYTES_MAX + AUDIT_REASON_BYTES_MAX + 32];
@@ -196,6 +215,10 @@ int act_one(struct apply *a, struct assent_bytes xid, struct txn *t, const struc
         rv = decision_check(a, xid, t, &decision, &flag);
     if (rv != ASSENT_OK)
         return rv;
+    if (o->act == ACT_CORRECT && may_have_run(a, xid, t, o->branch))
+        flag =
+            (struct decision_flag){.outcome = TXN_OUTCOME_UNVERIFIED,
+                                   .error = "an operator has corrected a call that may have done its work"};
     const bool settles = o->act == ACT_SETTLE;
     snprintf(text, sizeof(text), "%s%s%.*s by %.*s: %.*s", acts[o->act].name, settles ? " " : "",
              (int)o->decision.size, settles ? (const char *)o->decision.base : "", (int)o->by.size,

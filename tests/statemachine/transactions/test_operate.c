@@ -315,6 +315,31 @@ static void a_correction_during_a_call_is_audited_and_does_not_wait(void **state
     assert_string_equal(sm_text(h, "status"), "ROLLED_BACK");
 }
 
+static void a_correction_of_a_call_that_may_have_run_is_flagged(void **state)
+{
+    static const struct {
+        const char *xid, *change, *outcome;
+        bool has_failed;
+    } rows[] = {{"a", "'payload':2", "UNVERIFIED", false},
+                {"b", "'payload':2", "", true},
+                {"c", "'url':'http://new/'", "", false}};
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':22,'draw':258,'cluster':5,'incarnation':1,'wallUs':1}");
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const char *xid = rows[i].xid;
+        ok(h, COMMAND_SAGA_SUBMIT,
+           format("{'xid':'%s','steps':[{'branch':'b','actionUrl':'http://old/'}]}", xid));
+        if (rows[i].has_failed)
+            report(h, xid, "b", SM_OP_ACTION, 0, false);
+        ok(h, COMMAND_TXN_CORRECT,
+           format("{'xid':'%s','by':'ann','reason':'r','branch':'b',%s}", xid, rows[i].change));
+        report(h, xid, "b", SM_OP_ACTION, rows[i].has_failed, true);
+        asked(h, QUERY_TXN, format("{'xid':'%s'}", xid));
+        assert_string_equal(sm_text(h, "status"), "COMMITTED");
+        assert_string_equal(sm_text(h, "outcome"), rows[i].outcome);
+    }
+}
+
 static void a_correction_says_what_and_where(void **state)
 {
     static const struct {
@@ -350,6 +375,7 @@ int main(void)
         T(acts_are_told),
         T(a_stuck_branch_gets_another_url_and_payload),
         T(a_correction_says_what_and_where),
+        T(a_correction_of_a_call_that_may_have_run_is_flagged),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

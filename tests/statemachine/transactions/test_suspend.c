@@ -251,6 +251,30 @@ static void a_pause_over_the_deadline_takes_it_away(void **state)
     assert_string_equal(sm_text(h, "status"), "ACTIVE");
 }
 
+static void from_level_22_a_transaction_with_locks_keeps_a_timeout(void **state)
+{
+    static const char *const begins[] = {
+        "{'xid':'t','timeoutMs':1000}",
+        "{'xid':'t','timeoutMs':1000,'execute':true,'branches':[{'branch':'b','tryUrl':'http://p/t',"
+        "'confirmUrl':'','cancelUrl':''}]}"};
+    for (int i = 0; i < 4; i++) {
+        assert_int_equal(sm_harness_teardown(state), 0);
+        assert_int_equal(sm_harness_setup(state), 0);
+        struct sm_harness *h = *state;
+        ok(h, COMMAND_FEATURE_LEVEL, "{'level':22,'draw':258,'cluster':5,'incarnation':1,'wallUs':1}");
+        ok(h, COMMAND_TXN_BEGIN, begins[i % 2]);
+        ok(h, COMMAND_TXN_ACT, ACT("pause"));
+        sm_advance(h, i < 2 ? 0 : 5000);
+        ok(h, COMMAND_TXN_ACT, ACT("resume"));
+        sm_advance(h, 900);
+        ok(h, COMMAND_TICK, "{}");
+        assert_string_equal(status(h), i % 2 == 0 ? "ACTIVE" : "RUNNING");
+        sm_advance(h, 200);
+        ok(h, COMMAND_TICK, "{}");
+        assert_string_equal(status(h), "ROLLED_BACK");
+    }
+}
+
 static void a_prepared_message_is_asked_about_in_time_after_a_pause(void **state)
 {
     struct sm_harness *h = *state;
@@ -288,6 +312,7 @@ int main(void)
         T(the_waits_grow_from_the_start_again),
         T(only_what_waits_is_resumed),
         T(a_pause_over_the_deadline_takes_it_away),
+        T(from_level_22_a_transaction_with_locks_keeps_a_timeout),
         T(a_prepared_message_is_asked_about_in_time_after_a_pause),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
