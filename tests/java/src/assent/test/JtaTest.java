@@ -45,6 +45,8 @@ import org.springframework.jdbc.core.JdbcTemplate;
 
 /** The transaction manager on PostgreSQL (a) and MariaDB (b). */
 class JtaTest {
+    /** Its transactions all begin at the cluster. */
+    private static final String LONG_NAMESPACE = "a-name-with-one-more-byte-000032";
     private static final List<Long> MOVED = List.of(-5L, 5L);
     private static final List<Long> UNMOVED = List.of(0L, 0L);
 
@@ -120,7 +122,7 @@ class JtaTest {
     }
 
     @ParameterizedTest
-    @ValueSource(strings = {"", "shop", "payments-production", "支付"})
+    @ValueSource(strings = {"", "shop", "payments-production", "支付", LONG_NAMESPACE})
     void commitsAndRollsBack(String namespace) throws Exception {
         AssentClient client = World.client(namespace);
         open(client);
@@ -297,7 +299,7 @@ class JtaTest {
     }
 
     @ParameterizedTest
-    @ValueSource(strings = {"", "shop", "payments-production"})
+    @ValueSource(strings = {"", "shop", "payments-production", LONG_NAMESPACE})
     void theLeaderFindsEvidenceOfBranchesWhoseEndWasNotReported(String namespace) throws Exception {
         try (LossyProxy proxy = new LossyProxy("/transaction/finished", Fault.FORBID)) {
             open(AssentClient.builder(proxy.address()).namespace(namespace).build());
@@ -307,9 +309,16 @@ class JtaTest {
         }
     }
 
-    @Test
-    void theLeaderCommitsABranchWhoseConnectionIsLost() throws Exception {
-        open(CLIENT);
+    @ParameterizedTest
+    @ValueSource(strings = {"", "payments-production", "the-longest-name-that-fits-0031"})
+    void theLeaderCommitsABranchWhoseConnectionIsLost(String namespace) throws Exception {
+        AssentClient client = World.client(namespace);
+        open(client);
+        begin();
+        String alone = jta.getTransactionKey();
+        add(a, account, 0);
+        jta.commit();
+        assertEquals("TXN_NOT_FOUND", assertThrows(AssentException.class, () -> client.status(alone)).code());
         String xid = beginTransfer();
         onCall = call -> {
             if (call.equals("after b prepare")) {
@@ -317,13 +326,13 @@ class JtaTest {
             }
         };
         jta.commit();
-        assertEquals("COMMITTED", World.awaitEnd(CLIENT, xid));
+        assertEquals("COMMITTED", World.awaitEnd(client, xid));
         assertEquals(MOVED, balances(account));
     }
 
     @Test
     void aLostConnectionInOnePhaseIsAnUnknownOutcome() throws Exception {
-        AssentClient client = World.client("payments-production"); // whose transactions all begin at the cluster
+        AssentClient client = World.client(LONG_NAMESPACE);
         open(client);
         begin();
         String xid = jta.getTransactionKey();

@@ -26,7 +26,7 @@ import org.junit.jupiter.params.provider.CsvSource;
 @Order(Integer.MAX_VALUE)
 class KillTest {
     @ParameterizedTest
-    @CsvSource({"'', false", "payments-production, true"})
+    @CsvSource({"'', false", "payments-production, false", "a-name-with-one-more-byte-000032, true"})
     void moneyIsConserved(String namespace, boolean killLeader) throws Exception {
         AssentClient client = World.client(namespace);
         World.CLIENT.post("/resource/bank-b/test", Map.of()); // without its guard table, MariaDB cannot prove a commit

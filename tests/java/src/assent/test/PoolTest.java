@@ -414,7 +414,7 @@ class PoolTest {
     }
 
     @ParameterizedTest
-    @ValueSource(strings = {"", "payments-production"})
+    @ValueSource(strings = {"", "a-name-with-one-more-byte-000032"})
     void oneDatabaseWorksAtAColdStartWithoutTheCluster(String namespace) throws Exception {
         open(AssentClient.builder("127.0.0.1:" + World.findFreePort()).namespace(namespace).timeout(Duration.ofMillis(100))
                 .build(), World.xa(POSTGRESQL));

@@ -54,7 +54,7 @@ public final class Message {
         Map<String, Object> prepare = new LinkedHashMap<>(fields);
         prepare.put("queryUrl", queryUrl);
         JsonNode prepared = client.post("/transaction/message/prepare", prepare);
-        Call call = new Call("", xid, prepared.path("incarnation").asText(), "00", "action", 0);
+        Call call = new Call(client.namespace(), xid, prepared.path("incarnation").asText(), "00", "action", 0);
         if (prepared.path("status").asText().equals("ROLLED_BACK")) {
             throw new AssentException("TXN_DECIDED", "the message " + xid + " has been rolled back", null);
         }

@@ -1,5 +1,6 @@
 package assent.jta;
 
+import java.math.BigInteger;
 import java.net.URLEncoder;
 import java.nio.charset.StandardCharsets;
 import java.util.LinkedHashSet;
@@ -14,6 +15,8 @@ record BranchId(String gtrid, String bqual) implements Xid {
     private static final String LOCAL_TAG = "local";
     private static final int PLAIN_BYTES_MAX = 44;
     private static final int SHOWN_BYTES_MAX = 20;
+    private static final int SHORT_XID_BYTES_MIN = 12;
+    private static final int SHORT_XID_BYTES_MAX = 22;
 
     static BranchId compose(String tag, String namespace, String xid, String incarnation, String branch) {
         String name = join(namespace, xid);
@@ -21,6 +24,28 @@ record BranchId(String gtrid, String bqual) implements Xid {
             name = (name.length() > SHOWN_BYTES_MAX ? "" : name) + "/" + incarnation;
         }
         return new BranchId(prefix(tag) + name, encode(branch));
+    }
+
+    /** Returns {@code xid}, or a shorter one with at least 71 of its random bits if only that fits beside the namespace. */
+    static String fitXid(String namespace, String xid) {
+        int size = Math.min(PLAIN_BYTES_MAX - join(namespace, "").length(), SHORT_XID_BYTES_MAX);
+        if (!needsIncarnation(namespace, xid) || size < SHORT_XID_BYTES_MIN) {
+            return xid;
+        }
+        String digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+        StringBuilder shorter = new StringBuilder();
+        for (BigInteger rest = new BigInteger(xid.substring("xa-".length()), 16); shorter.length() < size;) {
+            BigInteger[] parts = rest.divideAndRemainder(BigInteger.valueOf(digits.length()));
+            shorter.append(digits.charAt(parts[1].intValue()));
+            rest = parts[0];
+        }
+        return shorter.reverse().toString();
+    }
+
+    /** The cluster also finishes a branch whose id lacks the incarnation of {@code preparedId}. */
+    boolean isKnownAs(String preparedId) {
+        return preparedId.startsWith(gtrid + ":") || gtrid.indexOf('/') < 0 && preparedId.indexOf('/') >= 0
+                && preparedId.startsWith(gtrid.substring(0, gtrid.lastIndexOf(':') + 1));
     }
 
     /** For a branch that starts while the cluster's tag is unknown. It must never be prepared. */

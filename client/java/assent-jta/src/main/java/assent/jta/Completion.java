@@ -51,7 +51,7 @@ final class Completion {
 
     private final AssentJta jta;
     private final AssentClient client;
-    /** The cluster gives an xid of this form no incarnation, so branches can be named before it knows them. */
+    /** It usually fits a prepared id, so that branches can be named before the cluster knows them. */
     private final String xid;
     private final boolean nested;
     /** Null unless it is nested. */
@@ -80,7 +80,7 @@ final class Completion {
         this.client = jta.client();
         this.nesting = nesting;
         this.nested = nesting != null;
-        this.xid = nested ? nesting.xid() : makeXid();
+        this.xid = nested ? nesting.xid() : BranchId.fitXid(client.namespace(), makeXid());
         this.known = nested && nesting.begun() != null;
         this.begun = known;
         this.incarnation = known ? nesting.begun().path("incarnation").asText() : "";
@@ -463,7 +463,7 @@ final class Completion {
             }
         }
         for (Branch branch : writers) {
-            if (!expected.startsWith(branch.id.gtrid() + ":")) { // the cluster has been replaced
+            if (!branch.id.isKnownAs(expected)) { // the cluster has been replaced
                 writers.forEach(writer -> writer.resource.forgetRegistration());
                 throw new IllegalStateException("the cluster would look for " + expected + ", not for " + branch);
             }
@@ -578,8 +578,11 @@ final class Completion {
         if (begun) { // only for its incarnation
             String doubt = failure == null || failure.errorCode == XAException.XA_RBROLLBACK ? null
                     : "its only writing resource may have committed in one phase";
-            jta.sendLater(failure == null ? () -> client.post("/transaction/commit", Map.of("xid", xid), null)
-                    : () -> postRollback(doubt));
+            Runnable tell = failure == null ? () -> client.post("/transaction/commit", Map.of("xid", xid), null)
+                    : () -> postRollback(doubt);
+            if (failure != null && doubt == null || !attempt(tell)) { // or its timeout would record a clean rollback
+                jta.sendLater(tell);
+            }
         }
         if (failure != null && failure.errorCode == XAException.XA_RBROLLBACK && children.outsideWrite() != null) {
             jta.escapeLog().report(begun ? null : xid, children.outsideWrite());

@@ -68,7 +68,8 @@ final class Recovery {
         lastScan.put(resource, prepared);
         Set<String> open = prepared.stream().map(BranchId::toString).collect(Collectors.toSet());
         for (Awaited branch : awaited) {
-            if (!open.contains(branch.preparedId)) {
+            BranchId withoutIncarnation = BranchId.compose(tag, client.namespace(), branch.xid, "", branch.branch);
+            if (!open.contains(branch.preparedId) && !prepared.contains(withoutIncarnation)) {
                 client.post("/transaction/finished", Map.of("xid", branch.xid, "branch", branch.branch), null);
             }
         }
