@@ -337,7 +337,8 @@ int assent_tx_branches_commit(struct tx_branches *b, bool patient)
     case TX_VERDICT_COMMIT:
         return follow(b, patient);
     case TX_VERDICT_ROLLBACK:
-        snprintf(b->detail, sizeof b->detail, "another process found the branches and rolled them back");
+        if (b->detail[0] == '\0') /* or the cluster has refused the decision */
+            snprintf(b->detail, sizeof b->detail, "another process found the branches and rolled them back");
         return turn_back(b);
     default:
         return in_doubt(b);

@@ -246,7 +246,8 @@ class AsyncClient(BaseClient):
             await local.release()
             raise
         xid, is_committing, is_committed = begun["xid"], False, False
-        call = Call(xid=xid, branch="00", op="action", incarnation=begun.get("incarnation", ""))
+        incarnation = begun.get("incarnation", "")
+        call = Call(xid=xid, branch="00", op="action", namespace=transport.namespace, incarnation=incarnation)
 
         async def submit() -> None:
             nonlocal is_committed
