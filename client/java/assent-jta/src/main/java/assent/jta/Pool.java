@@ -18,10 +18,7 @@ import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.HashMap;
 import java.util.Map;
-import java.util.Optional;
 import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.regex.Pattern;
 import javax.sql.XADataSource;
@@ -31,7 +28,6 @@ import javax.transaction.xa.XAException;
 final class Pool {
     enum Vote { WROTE, READ, READ_SERIALIZABLE }
 
-    private static final String GUARD_TABLE = "assent_branch";
     /** A write to a foreign table gets no transaction id; only its lock shows it. */
     private static final String WROTE_FOREIGN = "case when pg_current_xact_id_if_assigned() is null "
             + "and exists (select from pg_catalog.pg_foreign_table) then exists (select from pg_catalog.pg_locks "
@@ -46,11 +42,6 @@ final class Pool {
     /** A read-only transaction refuses the insert although it has no rows; the savepoint keeps that transaction alive. */
     private static final String GUARDED_VOTE = "savepoint assent_vote; with guard as (insert into %s"
             + " (xid, branch, state, token) select ?, ?, 1, 0 where pg_current_xact_id_if_assigned() is not null) ";
-    private static final String FIND_GUARD_SCHEMA = "select nspname, has_schema_privilege(who, n.oid, 'usage') "
-            + "and has_table_privilege(who, c.oid, 'insert') from coalesce(nullif(?, 'none')::name, session_user) who, "
-            + "unnest(?::text[]) with ordinality path (name, position) "
-            + "join pg_catalog.pg_namespace n on nspname = name join pg_catalog.pg_class c on relnamespace = n.oid "
-            + "and relname = '" + GUARD_TABLE + "' order by position limit 1";
     private static final Map<Integer, String> ISOLATIONS = Map.of(
             Connection.TRANSACTION_READ_UNCOMMITTED, "read uncommitted", Connection.TRANSACTION_READ_COMMITTED, "read committed",
             Connection.TRANSACTION_REPEATABLE_READ, "repeatable read", Connection.TRANSACTION_SERIALIZABLE, "serializable");
@@ -59,7 +50,6 @@ final class Pool {
     private static final String REFUSED_IN_BRANCH = "within a JTA transaction, the server refuses DDL, TRUNCATE, LOCK TABLES, "
             + "BEGIN, COMMIT and ROLLBACK, also those of a procedure, and any statement after a deadlock";
     private static final String NO_PRIVILEGE = "42501";
-    private static final long GUARD_CHECK_NS = TimeUnit.MINUTES.toNanos(1);
     /** MariaDB and MySQL: no such table, no privilege on it. */
     private static final Set<Integer> NO_GUARD_TABLE = Set.of(1146, 1142);
     /** From here to Hibernate, through its provider for tenants. */
@@ -73,11 +63,9 @@ final class Pool {
     private final AtomicBoolean warnedOfBatch = new AtomicBoolean();
     private final AtomicBoolean warnedOfDriver = new AtomicBoolean();
     private final AtomicBoolean warnedOfSavepoint = new AtomicBoolean();
-    /** By role, if it may write one. Qualified, because the application may change its search path or database. */
-    private final Map<String, Optional<String>> guardTables = new ConcurrentHashMap<>();
+    private final GuardTables guardTables = new GuardTables();
     /** Each refusal of {@link #GUARDED_VOTE} is an error in the database's log, so a pool causes only the first. */
     private volatile boolean metRefusal;
-    private volatile long guardCheckDue = System.nanoTime();
 
     Pool(AssentJta jta, Resource resource, XADataSource target) {
         this.jta = jta;
@@ -488,23 +476,23 @@ final class Pool {
                     return Vote.WROTE;
                 }
             }
-            String table = guard && !metRefusal ? findGuardTable() : null;
+            String table = guard && !metRefusal ? guardTables.find(session, connection, role) : null;
             if (table != null) {
                 try (PreparedStatement statement = prepareVote(GUARDED_VOTE.formatted(table) + VOTE)) {
                     statement.setString(1, xid);
                     statement.setString(2, name);
                     Vote vote = readVote(statement);
                     if (evidence.containsKey("transaction")) {
-                        recordGuardRow(table);
+                        evidence.put("guard", GuardTables.nameForLeader(session, table));
                     }
                     return vote;
                 } catch (SQLException e) {
                     if (!ServerWrites.READ_ONLY_TRANSACTION.equals(e.getSQLState()) && !NO_PRIVILEGE.equals(e.getSQLState())) {
-                        guardCheckDue = System.nanoTime();
+                        guardTables.expire();
                         throw e;
                     }
                     metRefusal = true;
-                    guardCheckDue = System.nanoTime();
+                    guardTables.expire();
                     // pgjdbc's autosave may have done it; after any other failure the vote fails
                     runQuietly(() -> session.execute("rollback to savepoint assent_vote"));
                 }
@@ -556,7 +544,7 @@ final class Pool {
 
         /** The row commits with the branch, and so proves its outcome to the leader even after a failover. */
         void writeGuardRow(String xid, String name) throws SQLException {
-            String table = evidence.containsKey("guard") ? null : findGuardTable();
+            String table = evidence.containsKey("guard") ? null : guardTables.find(session, connection, role);
             if (table == null) {
                 return;
             }
@@ -565,13 +553,13 @@ final class Pool {
                 statement.setString(1, xid);
                 statement.setString(2, name);
                 statement.executeUpdate();
-                recordGuardRow(table);
+                evidence.put("guard", GuardTables.nameForLeader(session, table));
             } catch (SQLException e) {
                 if (session.isPostgresql() || !NO_GUARD_TABLE.contains(e.getErrorCode())) {
-                    guardCheckDue = System.nanoTime();
+                    guardTables.expire();
                     throw e;
                 }
-                guardTables.put("", Optional.empty());
+                guardTables.recordAbsence();
             }
         }
 
@@ -667,40 +655,6 @@ final class Pool {
                 return row.getString(5).equals("serializable") ? Vote.READ_SERIALIZABLE : Vote.READ;
             }
             return Vote.WROTE;
-        }
-
-        /** The leader finds the table of a MariaDB database or of the schema {@code public} by its plain name. */
-        private void recordGuardRow(String table) {
-            boolean plain = !session.isPostgresql() || table.startsWith("\"public\".");
-            evidence.put("guard", plain ? GUARD_TABLE : table.replace("\"", ""));
-        }
-
-        /** For the role that has voted, and before the vote for that of the login. Null if there is none to write. */
-        private String findGuardTable() throws SQLException {
-            if (System.nanoTime() - guardCheckDue >= 0) {
-                guardTables.clear();
-                guardCheckDue = System.nanoTime() + GUARD_CHECK_NS;
-            }
-            String writer = !session.isPostgresql() ? "" : role != null ? role : session.initialRole();
-            Optional<String> table = guardTables.get(writer);
-            if (table == null) {
-                String catalog = session.initialCatalog();
-                table = Optional.ofNullable(session.isPostgresql() ? findPostgresqlGuardTable(writer)
-                        : catalog == null ? null : Session.quoteMysql(catalog) + "." + GUARD_TABLE);
-                guardTables.put(writer, table);
-            }
-            return table.orElse(null);
-        }
-
-        /** A refused insert would abort the branch. The leader accepts only names that need no quotes. */
-        private String findPostgresqlGuardTable(String writer) throws SQLException {
-            try (PreparedStatement statement = connection.prepareStatement(FIND_GUARD_SCHEMA)) {
-                statement.setString(1, writer);
-                statement.setArray(2, session.initialSchemas());
-                ResultSet row = statement.executeQuery();
-                return row.next() && row.getBoolean(2) && row.getString(1).matches("[a-z_][a-z0-9_]{0,48}")
-                        ? RoleCheck.quote(row.getString(1)) + "." + GUARD_TABLE : null;
-            }
         }
 
         private String composeIsolationSql(int level) throws SQLException {
