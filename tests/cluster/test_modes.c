@@ -199,6 +199,27 @@ static void a_request_can_be_extended(void **state)
     passed = true;
 }
 
+static void a_wait_includes_the_confirms_of_nested_transactions(void **state)
+{
+    const struct assent_txn_options top = {.xid = "top"}, below = {.xid = "below"};
+    const struct assent_txn_branch branch = {.branch = "b", .confirm_url = NOBODY, .cancel_url = ""};
+    char status[32], xid[ASSENT_XID_BYTES_MAX + 1];
+    (void)state;
+    assert_int_equal(assent_txn_begin(client, &top, xid), ASSENT_OK);
+    struct assent_request *r = assent_txn_request(&below);
+    assert_int_equal(assent_request_text(r, "parent", "top"), ASSENT_OK);
+    assert_int_equal(assent_call(client, r, 0, NULL), ASSENT_OK);
+    assent_request_close(r);
+    assert_int_equal(assent_txn_branch(client, "below", &branch), ASSENT_OK);
+    assert_int_equal(assent_txn_commit(client, "below"), ASSENT_OK);
+    assert_int_equal(assent_txn_commit(client, "top"), ASSENT_OK);
+    const int64_t start_ms = real_time_ms();
+    assert_int_equal(assent_txn_wait(client, "top", 500, status, sizeof status), ASSENT_OK);
+    assert_string_equal(status, "COMMITTED");
+    assert_true(real_time_ms() - start_ms >= 490);
+    passed = true;
+}
+
 /* It would be COMMITTED at once, with nothing done. */
 static void what_has_nothing_to_call_is_refused_by_name(void **state)
 {
@@ -281,6 +302,7 @@ int main(void)
         T(every_call_of_a_mode_is_taken),
         T(a_step_has_a_result),
         T(a_request_can_be_extended),
+        T(a_wait_includes_the_confirms_of_nested_transactions),
         T(what_has_nothing_to_call_is_refused_by_name),
         T(a_list_takes_numbers),
         T(a_prepared_id_is_resolved),

@@ -38,6 +38,7 @@ import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
+import java.util.UUID;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
@@ -111,6 +112,22 @@ class ClientTest {
         try (Tcc tcc = CLIENT.beginTcc("null-url", Duration.ofMinutes(1))) {
             assertThrows(IllegalArgumentException.class, () -> tcc.branch("seat", null, URL, null));
             assertThrows(IllegalArgumentException.class, () -> tcc.branch("seat", URL, null, null));
+        }
+    }
+
+    @Test
+    void aWaitIncludesTheConfirmsOfNestedTransactions() {
+        Duration wait = Duration.ofSeconds(4); // more than a node waits
+        String child = UUID.randomUUID().toString();
+        try (Tcc tcc = CLIENT.beginTcc(child + "-parent", Duration.ofMinutes(1))) {
+            CLIENT.post("/transaction/begin", Map.of("xid", child, "parent", tcc.xid(), "branches",
+                    List.of(Map.of("branch", "b", "confirmUrl", "http://127.0.0.1:1/", "cancelUrl", ""))));
+            CLIENT.post("/transaction/commit", Map.of("xid", child));
+            long start = System.nanoTime();
+            assertEquals("COMMITTED", tcc.commit(wait).status());
+            assertTrue(System.nanoTime() - start >= wait.toNanos());
+        } finally {
+            CLIENT.post("/transaction/" + child + "/force", Map.of("by", "ann", "reason", "the test has ended"));
         }
     }
 
