@@ -54,6 +54,7 @@ void ctl_pause(uint32_t ms)
 static void say(struct answer *a, enum exit_code code, const char *error, const char *message)
 {
     a->code = code;
+    a->is_stored = false;
     (void)snprintf(a->error, sizeof a->error, "%s", error);
     (void)snprintf(a->message, sizeof a->message, "%s", message);
 }
@@ -88,8 +89,11 @@ static void judge(long status, const char *text, size_t size, struct answer *a)
         const bool later =
             (status == 503 || status == 429) &&
             (name == NULL || (strcmp(name, "UNREACHABLE") != 0 && strcmp(name, "QUOTA_EXCEEDED") != 0));
-        enum exit_code code = later ? EXIT_UNREACHABLE : status == 504 ? EXIT_UNKNOWN : EXIT_REFUSED;
+        /* A proxy may have lost the response. */
+        const bool may_have_run = status == 504 || (status >= 500 && name == NULL);
+        enum exit_code code = may_have_run ? EXIT_UNKNOWN : later ? EXIT_UNREACHABLE : EXIT_REFUSED;
         say(a, code, name != NULL ? name : number, message != NULL ? message : "the node gave no reason");
+        a->is_stored = name != NULL && (status == 400 || status == 404 || status == 409 || status == 422);
     }
     json_decref(body);
 }
@@ -300,7 +304,7 @@ void api_call(const struct ctl *ctl, const char *method, const char *path, const
         (void)snprintf(why, sizeof why, "%s", out->message);
         api_nobody(ctl, why, out);
     }
-    if ((out->code == EXIT_UNREACHABLE || strcmp(out->error, "FOREIGN") == 0) && unknown)
+    if (out->code != EXIT_DONE && (!out->is_stored || strcmp(out->error, "FOREIGN") == 0) && unknown)
         out->code = EXIT_UNKNOWN; /* an earlier try may have been carried out */
 }
 

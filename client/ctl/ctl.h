@@ -52,6 +52,7 @@ struct answer {
     char message[1024]; /* a sentence, "" on success */
     char endpoint[256]; /* who answered, "" when nobody did */
     uint64_t index;     /* place in the log that it reflects; 0: it does not say */
+    bool is_stored;     /* the refusal is the command's result, and so that of earlier attempts too */
     char *text;         /* private: what the node wrote */
 };
 

@@ -226,6 +226,15 @@ static void exit_codes_tell_apart_what_happened(void **state)
     assert_int_equal(run(T("--json"), T("--endpoints"), n.address, T("txn"), T("commit"), T("x")), 1);
     shows("\"error\": \"TXN_DECIDED\"");
     node_stop(&n);
+    const struct reply gateway = {502, "Bad Gateway"},
+                       revoked = {401, "{\"error\":{\"code\":\"UNAUTHENTICATED\"}}"};
+    node_start(&n, gateway, refused); /* the stored result of both attempts */
+    assert_int_equal(run(T("--endpoints"), n.address, T("txn"), T("commit"), T("x")), 1);
+    assert_int_equal(n.requests, 2);
+    node_stop(&n);
+    node_start(&n, gateway, revoked);
+    assert_int_equal(run(T("--endpoints"), n.address, T("txn"), T("commit"), T("x")), 4);
+    node_stop(&n);
     node_start(&n, (struct reply)ELECTION, (struct reply)ELECTION);
     n.requests_max = 2; /* a request that is under way at the timeout would have an unknown outcome */
     assert_int_equal(run(T("--timeout"), T("3"), T("--endpoints"), n.address, T("txn"), T("commit"), T("x")),
