@@ -83,8 +83,9 @@ static const struct help others[] = {
      "role viewer for all namespaces."},
     {"clock", "advance", "[--margin N]", "after a restore, skip the numbers that may have been issued", NULL,
      "Adds N to every sequence, Lamport clock and member of a vector clock, and ends the hold of 'assentd "
-     "restore --hold-counters'. The default is the next power of ten above 10,000 numbers for each lost "
-     "second, and at least a million. --margin 0 declares that no number was issued after the backup. After "
+     "restore --hold-counters'. The default is 10,000 for each lost second, plus the next power of ten "
+     "above that, and at least a million. --margin 0 declares that no number was issued after the backup. "
+     "After "
      "an interruption, repeat the command.",
      .audited = true},
     {"login", "", "", "store an access token, read from standard input", NULL,

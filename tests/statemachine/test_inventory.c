@@ -131,7 +131,7 @@ static void held_counters_wait_until_all_pages_are_advanced(void **state)
     begin_incarnation(h, 3 | SM_HOLD_COUNTERS);
     assert_int_equal(sm_run(h, COMMAND_CLOCKS_ADVANCE, "{'after':'9'}"), ASSENT_INVALID);
     ok(COMMAND_CLOCKS_ADVANCE, "{}");
-    assert_int_equal(sm_uint(h, "margin"), 100000000); /* an hour at 10,000 a second */
+    assert_int_equal(sm_uint(h, "margin"), 136000000); /* a power of ten, and an hour at 10,000 a second */
     assert_int_equal(sm_uint(h, "sequences"), 1000);
     snprintf(after, sizeof after, "%s", sm_text(h, "next"));
     assert_int_equal(sm_run(h, COMMAND_SEQUENCE_NEXT, "{'name':'new'}"), ASSENT_CONFLICT);
@@ -145,14 +145,14 @@ static void held_counters_wait_until_all_pages_are_advanced(void **state)
     assert_string_equal(sm_text(h, "next"), "");
     assert_int_equal(sm_load_counter_status(h->sm), SM_COUNTERS_CURRENT);
     ok(COMMAND_SEQUENCE_NEXT, "{'name':'b'}");
-    assert_int_equal(sm_uint(h, "first"), 100000003);
+    assert_int_equal(sm_uint(h, "first"), 136000003);
     ok(COMMAND_SEQUENCE_NEXT, "{'name':'s999'}");
-    assert_int_equal(sm_uint(h, "first"), 100000002);
+    assert_int_equal(sm_uint(h, "first"), 136000002);
     assert_int_equal(sm_run(h, COMMAND_LAMPORT_TICK, "{'clock':'full'}"), ASSENT_OVERFLOW);
     ok(COMMAND_LAMPORT_TICK, "{'clock':'a b'}");
-    assert_int_equal(sm_uint(h, "value"), 100000005);
+    assert_int_equal(sm_uint(h, "value"), 136000005);
     ok(COMMAND_VECTOR_TICK, "{'clock':'ab','node':'m1'}");
-    assert_int_equal(sm_uint(h, "vector.m1"), 100000002);
+    assert_int_equal(sm_uint(h, "vector.m1"), 136000002);
     assert_int_equal(sm_run(h, COMMAND_CLOCKS_ADVANCE, "{}"), ASSENT_CONFLICT);
 }
 
