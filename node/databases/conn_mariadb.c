@@ -121,7 +121,7 @@ static bool connect_try(struct mariadb *m, const char *password)
     bool closed = m->closed;
     m->fd = m->job == JOB_CONNECT ? mysql_get_socket(m->handle) : -1; /* closing interrupts the probe */
     pthread_mutex_unlock(&m->lock);
-    return (closed && !m->abandoned) || (maria_define_session(m) && read_settings(m) && run_probe(m));
+    return (closed && !m->abandoned) || (maria_open_session(m) && read_settings(m) && run_probe(m));
 }
 
 static void connect_run(struct mariadb *m)

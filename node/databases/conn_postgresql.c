@@ -477,7 +477,8 @@ static void piped_next(struct postgresql *pg)
         name_failed(pg);
         return;
     }
-    if (*name >= 0 && (pg->describing = !pg->describing))
+    pg->describing = *name >= 0 && !pg->describing;
+    if (pg->describing)
         return;
     if (*name < 0)
         pg->answer.at++;
@@ -508,15 +509,26 @@ static void piped_end(struct postgresql *pg)
     free(sql);
 }
 
-static enum name_state classify_name(const PGresult *description)
+static void classify_name(struct names *names, int place, const PGresult *description)
 {
-    /* boolean, bytea, bigint, smallint, integer, text, char, varchar, numeric, uuid, jsonb */
-    static const Oid exact[] = {16, 17, 20, 21, 23, 25, 1042, 1043, 1700, 2950, 3802};
-    int found = 0;
-    for (int i = 0; i < PQnparams(description); i++)
-        for (size_t k = 0; k < sizeof exact / sizeof exact[0]; k++)
-            found += PQparamtype(description, i) == exact[k];
-    return found == PQnparams(description) ? NAME_KNOWN : NAME_UNUSED;
+    names->state[place] = PQnparams(description) <= 64 ? NAME_KNOWN : NAME_UNUSED;
+    for (int i = 0; i < PQnparams(description) && names->state[place] == NAME_KNOWN; i++) {
+        const Oid type = PQparamtype(description, i);
+        if (type == 16 || type == 20 || type == 21 || type == 23 ||
+            type == 1700) /* boolean, integers, numeric */
+            names->parsing[place] |= UINT64_C(1) << i;
+        else if (type != 25 && type != 1042 && type != 1043 && type != 2950 &&
+                 type != 3802) /* texts, uuid, jsonb */
+            names->state[place] = NAME_UNUSED;
+    }
+}
+
+static bool may_use_name(const struct names *names, int place, const struct conn_statement *st)
+{
+    for (uint32_t i = 0; i < st->n && i < 64; i++)
+        if (st->values[i].type == CONN_TEXT && (names->parsing[place] >> i & 1) != 0)
+            return false;
+    return names->state[place] != NAME_UNUSED;
 }
 
 /* False: that was all. */
@@ -525,7 +537,7 @@ static bool piped_take(struct postgresql *pg, PGresult *result)
     if (result != NULL && PQresultStatus(result) == PGRES_PIPELINE_SYNC)
         return false;
     if (pg->describing && !pg->stopped && PQresultStatus(result) == PGRES_COMMAND_OK)
-        pg->names.state[pg->parsed[pg->answer.at]] = classify_name(result);
+        classify_name(&pg->names, pg->parsed[pg->answer.at], result);
     if (result != NULL)
         return pg->stopped || result_take(pg, result);
     if (PQstatus(pg->handle) == CONNECTION_BAD)
@@ -612,7 +624,7 @@ static int send_prepared(struct postgresql *pg, const char *sql, const struct co
         if (st->values[i].type != CONN_NULL)
             whole = (values[i] = copy(st->values[i].text)) != NULL;
     int place = named ? names_place(&pg->names, sql) : -1, ok = whole;
-    if (place >= 0 && pg->names.state[place] == NAME_UNUSED)
+    if (place >= 0 && !may_use_name(&pg->names, place, st))
         place = -1;
     const char *name = place >= 0 ? pg->names.name[place] : NULL;
     if (ok && place >= 0 && pg->names.state[place] == NAME_NEW) {

@@ -37,7 +37,7 @@ static_assert(ASSENT_GUARD_TRIED == 1 && ASSENT_GUARD_CONFIRMED == 2 && ASSENT_G
     "set_config('lock_timeout', {$wait_ms}, true), set_config('statement_timeout', {$limit_ms}, true)"
 #define POSTGRESQL_FIRST                                                                                     \
     "begin{isolation}\n" GUARD_INTO "select {$xid}, {$branch}, "                                             \
-    "1 / (not exists (select from pg_prepared_xact() where gid = {$name}))::int, {$token}::bigint "          \
+    "1 / (not exists (select from pg_prepared_xact() where gid = {$name}))::int, {$token}::text::bigint "    \
     "where (" POSTGRESQL_LIMITS ") is not null"
 /* What statements of a user may leave in the session. */
 #define POSTGRESQL_CLEAN "{reset}; select pg_advisory_unlock_all()"
@@ -86,7 +86,10 @@ static const char *const texts[DIALECT_TEXT_NR][2] = {
     [DIALECT_TRY] = {"begin{isolation}" POSTGRESQL_SET "; " POSTGRESQL_PUT(
                          1, "where not exists (select from pg_prepared_xact() where gid = {name}) "),
                      MARIADB_SET "{isolation}xa start {name}; " MARIADB_PUT(1)},
-    [DIALECT_PREPARE] = {"prepare transaction {name}" POSTGRESQL_CLEAN, "xa end {name}; xa prepare {name}"},
+    /* Only the role that has prepared a branch can finish it.  Deferred triggers keep that of the statements. */
+    [DIALECT_PREPARE] = {"set constraints all immediate; set local role to default; prepare transaction "
+                         "{name}" POSTGRESQL_CLEAN,
+                         "xa end {name}; xa prepare {name}"},
     /* Nobody would hear what at/postgresql.sql watches for. */
     [DIALECT_AT_BEGIN] = {"begin{isolation}\nselect " POSTGRESQL_LIMITS
                           ", set_config('assent_at.watched', 'never', true)",

@@ -24,7 +24,10 @@ struct mariadb {
     /* The thread's, while there is a job; else the loop's. */
     struct conn_target target;
     MYSQL *handle;
-    char instance[512];               /* identifies the server process that `handle` is connected to */
+    char instance[512]; /* identifies the server process that `handle` is connected to */
+    /* How the login and init_connect have left the session, as SQL: a hash of its database and role, which a
+     * reset keeps, and the settings that a reset loses. */
+    char login[72], time_zone[96], sql_mode[1024];
     struct conn_statement *statement; /* that runs, of `list` */
     struct conn_statement *list;      /* with all that it needs behind it */
     uint32_t n;
@@ -44,8 +47,8 @@ bool maria_fail_stmt(struct mariadb *m, MYSQL_STMT *stmt);
 
 /* ---- maria_run.c: for the thread ---- */
 
-/* Set what assent relies on in a new session.  False: the answer has the error. */
-bool maria_define_session(struct mariadb *m);
+/* Note how a new session is, and set what assent relies on.  False: the answer has the error. */
+bool maria_open_session(struct mariadb *m);
 void maria_reset_session(struct mariadb *m);
 /* Run m->statement, a text without values.  False: the answer has the error. */
 bool maria_run_text(struct mariadb *m);

@@ -2,6 +2,7 @@
  * text. */
 #include "node/databases/maria.h"
 
+#include <mysqld_error.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -199,19 +200,55 @@ static void prepared_run(struct mariadb *m)
 
 /* ---- lists ---- */
 
-/* Whatever the server's defaults are: a read sees only committed rows and leaves no snapshot open, COMMIT
- * only commits, and a value that does not fit is an error.  MariaDB's time limit would end the wait for a
- * replica and report success. */
-bool maria_define_session(struct mariadb *m)
+#define LOGIN      "sha2(concat_ws('/', hex(database()), hex(current_role())), 256)"
+#define KEPT(name) "if(@@" name " = @@global." name ", '@@" name "', quote(@@" name "))"
+
+/* Whatever the server's defaults are: texts are UTF-8, a read sees only committed rows and leaves no snapshot
+ * open, COMMIT only commits, and a value that does not fit is an error.  MariaDB's time limit would end the
+ * wait for a replica and report success.  It fails if a statement has changed the database or the role. */
+static bool define_session(struct mariadb *m)
 {
-    static const char sql[] =
-        "set autocommit = 1, completion_type = 0, "
+    char sql[2048];
+    const int size = snprintf(
+        sql, sizeof sql,
+        "set autocommit = if(" LOGIN " = %s, 'ON', 'changed'), completion_type = 0, time_zone = %s, "
+        "character_set_client = utf8mb4, character_set_results = utf8mb4, collation_connection = "
+        "if(@@character_set_connection = 'utf8mb4', @@collation_connection, 'utf8mb4_general_ci'), "
         "/*M! max_statement_time = if(@@log_bin and @@rpl_semi_sync_master_enabled, 0, "
         "@@max_statement_time), */ "
         "/*M! tx_isolation = replace(@@tx_isolation, 'UNCOMMITTED', 'COMMITTED'), */ "
         "/*!80000 transaction_isolation = replace(@@transaction_isolation, 'UNCOMMITTED', 'COMMITTED'), */ "
-        "sql_mode = concat_ws(',', nullif(@@sql_mode, ''), 'STRICT_TRANS_TABLES,ERROR_FOR_DIVISION_BY_ZERO')";
-    return mysql_real_query(m->handle, sql, sizeof sql - 1) == 0 || maria_fail_conn(m);
+        "sql_mode = concat_ws(',', nullif(%s, ''), 'STRICT_TRANS_TABLES,ERROR_FOR_DIVISION_BY_ZERO')",
+        m->login, m->time_zone, m->sql_mode);
+    return mysql_real_query(m->handle, sql, (unsigned long)size) == 0;
+}
+
+bool maria_open_session(struct mariadb *m)
+{
+    static const char sql[] = "select quote(" LOGIN "), " KEPT("time_zone") ", " KEPT("sql_mode");
+    MYSQL_RES *result =
+        mysql_real_query(m->handle, sql, sizeof sql - 1) == 0 ? mysql_store_result(m->handle) : NULL;
+    MYSQL_ROW row = result != NULL && mysql_num_fields(result) == 3 ? mysql_fetch_row(result) : NULL;
+    const bool is_read = row != NULL && row[0] != NULL && row[1] != NULL && row[2] != NULL;
+    if (is_read) {
+        snprintf(m->login, sizeof m->login, "%s", row[0]);
+        snprintf(m->time_zone, sizeof m->time_zone, "%s", row[1]);
+        snprintf(m->sql_mode, sizeof m->sql_mode, "%s", row[2]);
+    }
+    mysql_free_result(result);
+    return (is_read && define_session(m)) || maria_fail_conn(m);
+}
+
+static void log_in_again(struct mariadb *m)
+{
+    const struct conn_target *t = &m->target;
+    char password[CONN_PASSWORD_BYTES_MAX], error[CONN_ERROR_BYTES_MAX];
+    if (!conn_password(t, password, sizeof password, error))
+        maria_fail(m, CONN_LOST, error);
+    else if (mysql_change_user(m->handle, t->user, password, t->database[0] != 0 ? t->database : NULL) != 0 ||
+             !define_session(m))
+        maria_fail(m, CONN_LOST, "a statement has changed the session's database or role, so it is given up");
+    explicit_bzero(password, sizeof password);
 }
 
 /* In MySQL a branch that was in a deadlock outlives that: the next statement still fails with 1614. */
@@ -219,10 +256,12 @@ void maria_reset_session(struct mariadb *m)
 {
     if (m->deadlocked)
         maria_fail(m, CONN_LOST, "the session was in a deadlock, and is given up");
-    else if (mysql_reset_connection(m->handle) != 0)
-        maria_fail_conn(m);
+    else if (mysql_reset_connection(m->handle) == 0 && define_session(m))
+        return;
+    else if (mysql_errno(m->handle) == ER_WRONG_VALUE_FOR_VAR)
+        log_in_again(m);
     else
-        (void)maria_define_session(m);
+        maria_fail_conn(m);
 }
 
 /* One by one, up to the first that is not as it should be. */

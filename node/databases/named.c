@@ -187,10 +187,8 @@ static bool continues_expression(char c)
 static bool take_comparison(struct scan *s)
 {
     (void)take_word(s, "not");
-    if (take_word(s, "between") || take_word(s, "in")) {
+    if (take_word(s, "between")) {
         (void)take_word(s, "symmetric");
-        skip_space(s);
-        s->at += peek(s, 0) == '(';
         return true;
     }
     const char *from = s->at;
@@ -205,7 +203,11 @@ static bool compares_numbers(struct scan s, struct assent_bytes name)
     if (!s.rules->postgresql || s.rules->is_number == NULL || continues_expression(s.previous) ||
         !take_comparison(&s))
         return false;
-    skip_space(&s);
+    /* These return a text for parameters alone, which the cast turns into an error. */
+    (void)(take_word(&s, "coalesce") || take_word(&s, "greatest") || take_word(&s, "least") ||
+           take_word(&s, "nullif"));
+    for (skip_space(&s); peek(&s, 0) == '('; skip_space(&s))
+        s.at++;
     if (peek(&s, 0) != ':' || !is_letter(peek(&s, 1)))
         return false;
     const char *other = ++s.at;

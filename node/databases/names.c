@@ -27,6 +27,16 @@ static void write_name(char name[NAME_BYTES_MAX], const char *sql)
     name[NAME_BYTES_MAX - 1] = 0;
 }
 
+/* The server evaluates these when it parses the statement. */
+static bool has_time_literal(const char *sql)
+{
+    static const char *const words[] = {"'now'", "'today", "'tomorrow", "'yesterday"};
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
+        if (strcasestr(sql, words[i]) != NULL)
+            return true;
+    return false;
+}
+
 int names_place(struct names *names, const char *sql)
 {
     uint32_t hash = hash_of(sql), i = 0;
@@ -38,7 +48,8 @@ int names_place(struct names *names, const char *sql)
         return -1;
     write_name(names->name[i], sql);
     names->hash[i] = hash;
-    names->state[i] = NAME_NEW;
+    names->state[i] = has_time_literal(sql) ? NAME_UNUSED : NAME_NEW;
+    names->parsing[i] = 0;
     names->n++;
     return (int)i;
 }

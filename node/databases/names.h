@@ -20,6 +20,8 @@ struct names {
     char name[NAMES_MAX][NAME_BYTES_MAX]; /* what the server calls it */
     uint32_t hash[NAMES_MAX];
     enum name_state { NAME_NEW, NAME_SENT, NAME_KNOWN, NAME_UNUSED } state[NAMES_MAX]; /* to the server */
+    uint64_t
+        parsing[NAMES_MAX]; /* a bit for each parameter whose type would normalize a text such as "007" */
     uint32_t n;
     bool off; /* names do not last here: a pooler lends another session to each transaction */
 };

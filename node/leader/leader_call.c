@@ -186,7 +186,8 @@ static int start_special(struct leader_call *call, const struct codec_node *args
         return ASSENT_UNSUPPORTED; /* asked by a node of a later version */
     int status = ASSENT_OK;
     if ((type->flags & LEADER_CALL_SCOPED) != 0 && call->node->ready &&
-        !(call->special == SPECIAL_EVIDENCE && sm_has_left_doubts(call->node->sm, get_namespace(type, args))))
+        !((call->special == SPECIAL_EVIDENCE || call->special == SPECIAL_WAITS) &&
+          sm_has_left_doubts(call->node->sm, get_namespace(type, args))))
         status = sm_check_namespace(call->node->sm, get_namespace(type, args), &call->why);
     if (status == ASSENT_OK)
         status = type->start(call, args);

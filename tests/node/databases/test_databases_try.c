@@ -161,19 +161,24 @@ static void a_migration_changes_the_types_of_parameters(void **state)
     const uint32_t pool = world_resource.pool;
     world_resource.pool = 1;
     world_resource.revision++;
-    world_exec("create table prices (id text, price real)");
+    world_exec("create table prices (id text, price real); create table codes (code int, made timestamptz)");
     for (int i = 0; i < 3; i++) {
         char xid[32];
         snprintf(xid, sizeof xid, "migrated-%d", i);
         /* In the same session, whose statements keep their names. */
-        struct branch b = {xid, "debit", "{\"price\": 1234567.89}",
-                           i == 1 ? "alter table prices alter price type numeric(12, 2)"
-                                  : "insert into prices values ('x', :price)",
-                           .at = false};
+        struct branch b = {
+            xid, "debit", "{\"price\": 1234567.89, \"code\": \"01234\"}",
+            i == 1
+                ? "alter table prices alter price type numeric(12, 2);alter table codes alter code type text"
+                : "insert into prices values ('x', :price);insert into codes values (:code);"
+                  "insert into codes values (null, 'now')",
+            .at = false};
         expect(world_call(SM_OP_TRY, &b), SM_OUTCOME_SUCCESS, "");
         expect(world_call(SM_OP_CONFIRM, &b), SM_OUTCOME_SUCCESS, "");
     }
     assert_int_equal(world_number("select count(*) from prices where price = 1234567.89"), 1);
+    assert_int_equal(world_number("select count(*) from codes where code = '01234'"), 1);
+    assert_int_equal(world_number("select count(distinct made) from codes"), 2);
     world_resource.pool = pool;
     world_resource.revision++;
 }
@@ -186,6 +191,10 @@ static void parameters_and_procedures_follow_the_same_rules_everywhere(void **st
     } rows[] = {
         {TAKE " and :amount <= :limit", "\"amount\": 1000, \"limit\": 200", "statement 1: it changes no row"},
         {TAKE " and :amount <= :limit", "\"amount\": 9, \"limit\": 200.5", ""},
+        {TAKE " and :amount <= (:limit)", "\"amount\": 1000, \"limit\": 200",
+         "statement 1: it changes no row"},
+        {TAKE " and :amount <= coalesce(:limit, :limit)", "\"amount\": 1000, \"limit\": 200",
+         "statement 1: "},
         {TAKE " and :amount between :low and :high", "\"amount\": 9, \"low\": 2, \"high\": 10", ""},
         {TAKE " and :a < :b", "\"amount\": 1, \"a\": \"x\", \"b\": \"y\"", ""},
         {"call take(:from, :amount)", "\"amount\": 1", ""},
@@ -209,6 +218,45 @@ static void parameters_and_procedures_follow_the_same_rules_everywhere(void **st
             expect(world_call(SM_OP_CONFIRM, &b), SM_OUTCOME_SUCCESS, "");
     }
     assert_string_equal(balance("limit"), "4980.0000000000");
+}
+
+static void commit_statements(const char *xid, const char *statements)
+{
+    struct branch b = {xid, "debit", "{\"text\": \"M\u00fcller \U0001F600\"}", statements, .at = false};
+    expect(world_call(SM_OP_TRY, &b), SM_OUTCOME_SUCCESS, "");
+    expect(world_call(SM_OP_CONFIRM, &b), SM_OUTCOME_SUCCESS, "");
+}
+
+static void a_reused_session_is_like_a_new_one(void **state)
+{
+    (void)state;
+    only_for(!world_postgresql, "MariaDB and MySQL");
+    const uint32_t pool = world_resource.pool;
+    world_exec("create table texts (t text) charset utf8mb4");
+    world_exec("set global character_set_server = latin1, global character_set_client = latin1, "
+               "global character_set_connection = latin1, global character_set_results = latin1");
+    world_resource.pool = 1;
+    world_resource.revision++;
+    for (int i = 0; i < 4; i++) {
+        char xid[32];
+        snprintf(xid, sizeof xid, "reused-%d", i);
+        commit_statements(xid, i == 1 && !world_mysql ? "?use information_schema"
+                                                      : "insert into texts values (:text)");
+    }
+    assert_int_equal(world_number("select count(*) from texts where hex(t) = '4DC3BC6C6C657220F09F9880'"),
+                     world_mysql ? 4 : 3);
+    world_resource.pool = pool;
+    world_resource.revision++;
+}
+
+static void a_branch_belongs_to_the_role_of_the_resource(void **state)
+{
+    (void)state;
+    struct branch b = {"role", "debit", NULL, "?set local role pg_monitor;select 1", .at = false};
+    only_for(world_postgresql, "PostgreSQL");
+    expect(world_call(SM_OP_TRY, &b), SM_OUTCOME_SUCCESS, "");
+    assert_int_equal(world_number("select count(*) from pg_prepared_xacts where owner = session_user"), 1);
+    expect(world_call(SM_OP_CONFIRM, &b), SM_OUTCOME_SUCCESS, "");
 }
 
 static void numbers_keep_every_digit(void **state)
@@ -558,6 +606,8 @@ int main(void)
         cmocka_unit_test(a_long_chinese_error_is_cut_between_characters),
         cmocka_unit_test(a_migration_changes_the_types_of_parameters),
         cmocka_unit_test(parameters_and_procedures_follow_the_same_rules_everywhere),
+        cmocka_unit_test(a_reused_session_is_like_a_new_one),
+        cmocka_unit_test(a_branch_belongs_to_the_role_of_the_resource),
         cmocka_unit_test(numbers_keep_every_digit),
         cmocka_unit_test(refusals_leave_nothing),
         cmocka_unit_test(errors_quote_no_encrypted_parameter),
