@@ -570,8 +570,9 @@ static int two_phases(struct assent_xa *xa)
 {
     int rc = ASSENT_OK;
     if (xa->is_namespace_too_long)
-        rc = refuse(xa, ASSENT_TOO_LARGE,
-                    "a commit in several databases needs a namespace of at most 31 bytes");
+        rc =
+            refuse(xa, ASSENT_TOO_LARGE,
+                   "a commit in several databases needs a namespace of at most 31 bytes in percent-encoding");
     for (uint32_t i = 0; i < xa->n && rc == ASSENT_OK; i++)
         if (xa->members[i].stage == AT_WORK)
             rc = check_member(xa, &xa->members[i]);

@@ -172,8 +172,9 @@ final class Completion {
             ensureBegun();
         }
         String name = (branches.size() < 9 ? "0" : "") + (branches.size() + 1);
+        String shown = nested || BranchId.needsIncarnation(client.namespace(), xid) ? incarnation : ""; // alike for all branches
         BranchId id = local ? BranchId.composeLocal(xid, name)
-                : BranchId.compose(registration.path("tag").asText(), client.namespace(), xid, incarnation, name);
+                : BranchId.compose(registration.path("tag").asText(), client.namespace(), xid, shown, name);
         Branch branch = new Branch(resource, Resource.isApplication(registration), id, xa, lease);
         branch.start();
         branches.add(branch);
