@@ -272,6 +272,18 @@ static const char *statement_write(struct databases_request *r, struct assent_by
     return error;
 }
 
+/* Only a superuser, or the role that has prepared a branch, can finish it. */
+#define RESTORE_ROLE                                                                                         \
+    "select set_config('role', null, true) from pg_roles where rolname = session_user and not rolsuper"
+
+static bool mentions_role(struct assent_bytes sql)
+{
+    for (size_t i = 0; i + 4 <= sql.size; i++)
+        if (strncasecmp((const char *)sql.base + i, "role", 4) == 0)
+            return true;
+    return false;
+}
+
 bool call_statements(struct databases_request *r, task_step opened)
 {
     struct assent_bytes left = r->call.statements, sql;
@@ -286,6 +298,8 @@ bool call_statements(struct databases_request *r, task_step opened)
         r->call.number++;
         error = statement_write(r, sql, any);
     }
+    if (r->slot->kind == DIALECT_POSTGRESQL && !r->call.at && mentions_role(r->call.statements))
+        add_statement(r, RESTORE_ROLE, false);
     r->call.closing = r->script.n;
     write_endings_count(r, false);
     if (r->call.at && !call_at_write_check(r) && error == NULL)

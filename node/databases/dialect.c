@@ -86,10 +86,7 @@ static const char *const texts[DIALECT_TEXT_NR][2] = {
     [DIALECT_TRY] = {"begin{isolation}" POSTGRESQL_SET "; " POSTGRESQL_PUT(
                          1, "where not exists (select from pg_prepared_xact() where gid = {name}) "),
                      MARIADB_SET "{isolation}xa start {name}; " MARIADB_PUT(1)},
-    /* Only the role that has prepared a branch can finish it.  Deferred triggers keep that of the statements. */
-    [DIALECT_PREPARE] = {"set constraints all immediate; set local role to default; prepare transaction "
-                         "{name}" POSTGRESQL_CLEAN,
-                         "xa end {name}; xa prepare {name}"},
+    [DIALECT_PREPARE] = {"prepare transaction {name}" POSTGRESQL_CLEAN, "xa end {name}; xa prepare {name}"},
     /* Nobody would hear what at/postgresql.sql watches for. */
     [DIALECT_AT_BEGIN] = {"begin{isolation}\nselect " POSTGRESQL_LIMITS
                           ", set_config('assent_at.watched', 'never', true)",

@@ -252,11 +252,15 @@ static void a_reused_session_is_like_a_new_one(void **state)
 static void a_branch_belongs_to_the_role_of_the_resource(void **state)
 {
     (void)state;
-    struct branch b = {"role", "debit", NULL, "?set local role pg_monitor;select 1", .at = false};
     only_for(world_postgresql, "PostgreSQL");
-    expect(world_call(SM_OP_TRY, &b), SM_OUTCOME_SUCCESS, "");
-    assert_int_equal(world_number("select count(*) from pg_prepared_xacts where owner = session_user"), 1);
-    expect(world_call(SM_OP_CONFIRM, &b), SM_OUTCOME_SUCCESS, "");
+    const struct assent_bytes user = world_resource.user;
+    world_exec("create role tenant; create role teller login password 'secret' in role tenant; "
+               "grant all on assent_branch to teller");
+    world_resource.user = bytes_of("teller");
+    world_resource.revision++;
+    commit_statements("tenant", "?set local role tenant;select 1 where current_user = 'tenant'");
+    world_resource.user = user;
+    world_resource.revision++;
 }
 
 static void numbers_keep_every_digit(void **state)
