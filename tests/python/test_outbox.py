@@ -451,6 +451,17 @@ def open_session(server, **options):
     engine.dispose()
 
 
+@pytest.mark.parametrize("charset", ["utf8mb3", "latin1"])
+def test_a_message_does_not_depend_on_the_character_set_of_its_connection(assent_client, resources, receiver, charset):
+    key, server = f"{secrets.token_hex(8)}\U0001f600", resources[1]
+    with open_session(server) as session, session.begin():
+        session.connection().connection.driver_connection.set_character_set(charset)
+        session.execute(sqlalchemy.text("set sql_mode = ''"))
+        xid = assent.Outbox(assent_client, server.name).send(session, receiver.url, "\u5f20 \U0001f600", key=key)
+    until(lambda: receiver == ["\u5f20 \U0001f600"], "it is delivered")
+    assert assent_client.request("GET", f"transaction/{xid}")["orderingKey"] == key
+
+
 def test_closing_a_session_with_messages_is_reported(assent_client, resources, receiver, monkeypatch):
     """Closing is a way to discard other writes.  Without any, after a commit, it can only be a mistake."""
     monkeypatch.setattr("assent._outbox_sqlalchemy.warn_once", (warnings := []).append)

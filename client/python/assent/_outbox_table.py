@@ -1,5 +1,6 @@
 """The statements on an outbox table; docs/reference/outbox.md describes it."""
 
+import base64
 import secrets
 import time
 from collections.abc import Sequence
@@ -93,10 +94,18 @@ class Table(NamedTuple):
         found = await query_unless(sender, f"select last_insert_id() {source}", *owner)
         if found is None:
             return None
-        await sender.change(f"{insert} values ({', '.join('?' * len(values))})", *values)
+        marks, encoded = zip(*map(protect_text, values), strict=True)
+        await sender.change(f"{insert} values ({', '.join(marks)})", *encoded)
         if found[0]:  # the application may still read it
             await sender.database.execute("do last_insert_id(?)", found[0])
         return xid
+
+
+def protect_text(value: object) -> tuple[str, object]:
+    """Return a placeholder and its value.  MySQL replaces the characters that a connection's set lacks with '?'."""
+    if isinstance(value, str) and not value.isascii():
+        return "convert(from_base64(?) using utf8mb4)", base64.b64encode(value.encode()).decode()
+    return "?", value
 
 
 def draw_suffix() -> str:

@@ -11,16 +11,20 @@ import assent.test.LossyProxy.Fault;
 import assent.test.World;
 import jakarta.transaction.RollbackException;
 import jakarta.transaction.SystemException;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.support.JdbcTransactionManager;
+import org.springframework.transaction.support.TransactionTemplate;
 
 /** Transfers from PostgreSQL behind PgBouncer to MySQL, with MySQL's driver and with MariaDB's. */
 @EnabledIfEnvironmentVariable(named = "TEST_MYSQL_PORT", matches = ".+")
@@ -82,6 +86,24 @@ class PoolerAndMysqlTest {
         assertEquals(List.of(-amount, amount), List.of(World.balance(POOLED, account), World.balance(MYSQL, account)));
         assertEquals(List.of(), World.sql(POOLED).queryForList("select gid from pg_prepared_xacts"));
         assertEquals(List.of(), World.sql(MYSQL).queryForList("xa recover"));
+    }
+
+    @Test
+    void idsAndMessagesDoNotDependOnTheCharacterSetOfTheConnection() throws Exception {
+        DataSource latin = World.plain(MYSQL + "&characterEncoding=latin1");
+        List<String> handled = new ArrayList<>();
+        for (String id : List.of("订单", "退款", "订单")) {
+            Guard.unsigned(latin).consume("billing-" + account, id, (connection, call) -> {
+                World.add(latin, account, 0);
+                handled.add(id);
+            });
+        }
+        assertEquals(List.of("订单", "退款"), handled);
+        Outbox outbox = new Outbox(CLIENT, "mysql", latin);
+        String xid = new TransactionTemplate(new JdbcTransactionManager(latin))
+                .execute(status -> outbox.send("topic://nobody", "订单", "Łukasz"));
+        assertEquals(List.of("订单 \"Łukasz\""), World.sql(MYSQL).queryForList(
+                "select concat(ordering_key, ' ', payload) from assent_outbox where xid = ?", String.class, xid));
     }
 
     @ParameterizedTest

@@ -4,12 +4,15 @@ import assent.client.Guard.Verdict;
 import assent.client.internal.OwnSql;
 import assent.client.internal.Replays;
 import assent.client.internal.Warnings;
+import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.SQLFeatureNotSupportedException;
+import java.util.ArrayList;
 import java.util.Collections;
+import java.util.HexFormat;
 import java.util.List;
 import java.util.Locale;
 import java.util.Objects;
@@ -380,12 +383,33 @@ final class GuardRows {
         return new Row(rows.getInt(column), rows.getLong(column + 1), rows.getInt(column + 2) != 1, next);
     }
 
+    /** MySQL's driver replaces the characters that its connection lacks with '?', which would make different ids equal. */
+    static boolean mayBeMangled(Object value) {
+        return value instanceof String text && !text.chars().allMatch(c -> c < 0x80);
+    }
+
+    /** Writes such texts into the statement in hexadecimal, and adds the other values to {@code bound}. */
+    private String inlineTexts(String sql, Object[] values, List<Object> bound) {
+        int position = -1;
+        for (Object value : values) {
+            position = sql.indexOf('?', position + 1);
+            if (postgresql || !mayBeMangled(value)) {
+                bound.add(value);
+            } else {
+                String hex = HexFormat.of().formatHex(value.toString().getBytes(StandardCharsets.UTF_8));
+                sql = sql.substring(0, position) + "_utf8mb4 X'" + hex + "'" + sql.substring(position + 1);
+            }
+        }
+        return sql;
+    }
+
     private <T> T run(Reader<T> reader, String sql, Object... values) throws SQLException {
         return OwnSql.GUARD.run(() -> {
-            try (PreparedStatement statement = connection.prepareStatement(sql)) {
+            List<Object> bound = new ArrayList<>();
+            try (PreparedStatement statement = connection.prepareStatement(inlineTexts(sql, values, bound))) {
                 statement.setQueryTimeout(timeoutSeconds);
-                for (int i = 0; i < values.length; i++) {
-                    statement.setObject(i + 1, values[i]);
+                for (int i = 0; i < bound.size(); i++) {
+                    statement.setObject(i + 1, bound.get(i));
                 }
                 try {
                     statement.execute();

@@ -1,6 +1,7 @@
 package assent.client;
 
 import assent.client.internal.OwnSql;
+import java.nio.charset.StandardCharsets;
 import java.security.SecureRandom;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
@@ -118,13 +119,16 @@ record OutboxTable(String owners, String namespace, String name, String resource
             writeObject(message.fields), parent, branch, message.bytes};
         List<Object> values = new ArrayList<>();
         StringJoiner insert = new StringJoiner(", ", "insert into " + name + " (", ") ");
+        StringJoiner marks = new StringJoiner(", ");
         for (int i = 0; i < cells.length; i++) {
             if (cells[i] != null) { // each parameter costs the database time, even if it is null
+                boolean isEncoded = !postgresql && GuardRows.mayBeMangled(cells[i]);
                 insert.add(COLUMNS.get(i));
-                values.add(cells[i]);
+                marks.add(isEncoded ? "convert(from_base64(?) using utf8mb4)" : "?");
+                values.add(isEncoded ? Base64.getEncoder().encodeToString(cells[i].toString().getBytes(StandardCharsets.UTF_8))
+                        : cells[i]);
             }
         }
-        String marks = "?" + ", ?".repeat(values.size() - 1);
         if (postgresql) {
             values.addAll(List.of(namespace, xidPrefix, location));
             return change(OwnSql.SEND, connection, insert + "select " + marks + owner + " and ? = "

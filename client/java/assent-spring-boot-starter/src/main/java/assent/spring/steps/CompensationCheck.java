@@ -52,8 +52,9 @@ final class CompensationCheck {
 
     /** Call it before a callback whose step has committed. Returns the token for {@link #checkCallback}. */
     long prepareCallback(BoundStep step, Call call, Doubts.Call doubt) {
-        long token = !doubt.compensates() ? 0 : run(step, jdbc -> jdbc.queryForObject(
-                "select token from assent_branch where xid = ? and branch = ?", Long.class, call.xid(), call.branch()));
+        long token = !doubt.compensates() ? 0 : run(step, jdbc -> jdbc.queryForList(
+                "select token from assent_branch where xid = ? and branch = ?", Long.class, call.xid(), call.branch())
+                .stream().findFirst().orElse(0L)); // the connection's character set may lack a character of the xid
         doubt.setExpectsChange(token > IS_KNOWN);
         return token;
     }
