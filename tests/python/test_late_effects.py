@@ -292,3 +292,14 @@ def test_the_first_message_of_a_process_that_outlives_its_atomic_is_logged(assen
             django.db.transaction.set_rollback(True)"""
     ended = subprocess.run([sys.executable, "-c", program, assent_node.url, receiver.url], capture_output=True, text=True)
     assert ended.returncode == 0 and "stays although" in ended.stderr, ended.stderr
+
+
+def test_a_guard_table_that_hides_another_is_logged(postgresql, caplog):
+    old, new = (f"s{secrets.token_hex(4)}" for _ in range(2))
+    with postgresql.connect(autocommit=True) as connection:
+        execute(connection, f"create schema {old}; create schema {new}")
+        for path, report in (old, ""), (f"{new}, {old}", "logged"), (f"{new}, {old}", ""):
+            execute(connection, f"set search_path = {path}")
+            with expect_report(report, f"hides that of the schema {old}", caplog):
+                UNSIGNED.create_table(connection)
+        execute(connection, f"drop schema {old}, {new} cascade")

@@ -90,7 +90,10 @@ def parse_delivery(found: object, consumer: str) -> Call:
     if text is not None and not isinstance(text, str):
         raise ValueError(f"the header `id` or `Assent-Message-Id` must be text or bytes, not {type(text).__name__}")
     if text is None:
-        raise ValueError("the message has no header `id` or `Assent-Message-Id`, which would reveal a repetition")
+        raise ValueError(
+            "the message has no header `id` or `Assent-Message-Id`, which would reveal a repetition.  For one that "
+            "arrives by HTTP, use guard.enter()"
+        )
     if not isinstance(consumer, str):
         raise TypeError(f"consumer must be a constant str, the same for every delivery, not {type(consumer).__name__}")
     if f"{consumer}" != str.__str__(consumer):  # rows that earlier releases have stored keep this name

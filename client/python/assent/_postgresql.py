@@ -25,7 +25,12 @@ from ._psycopg_hooks import (
     install_psycopg_hooks,
     observers,
 )
+from ._scope import warn_once
 
+FIND_HIDDEN_TABLE = (
+    "select cast(nspname as text) from pg_catalog.pg_class c join pg_catalog.pg_namespace n on n.oid = relnamespace "
+    "where c.oid = pg_catalog.to_regclass(cast(? as text)) and nspname <> current_schema()"
+)
 CANCEL_SECONDS = 5.0
 GRACE_SECONDS = 1.0  # a wait that began at the join gets the clearer error of the server's own limit
 # In a failed transaction, COMMIT and PREPARE roll back without an error.  This fails first, in the same round trip.
@@ -85,6 +90,11 @@ class PostgreSql(Database):
 
     async def create_guard_table(self, table: str) -> None:
         await self.execute("select pg_advisory_xact_lock(hashtext('assent guard'))")  # as the nodes and the C guard do
+        if "." not in table and (hidden := await self.execute(FIND_HIDDEN_TABLE, table)):
+            warn_once(
+                f"the new table {table} hides that of the schema {hidden[0]}, so the calls that it has recorded run "
+                "again: unless each schema is a tenant, replace the new table by the old one"
+            )
         await super().create_guard_table(table)
 
     async def limit_lock_wait(self) -> None:

@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.client.AssentClient;
+import assent.client.Guard;
 import assent.jta.AssentJta;
 import assent.test.World;
 import com.sun.net.httpserver.HttpServer;
@@ -133,6 +134,15 @@ class OutboxOrderTest {
         }
         assertTrue(hasWaited);
         World.await("it is delivered", () -> client.get("/transaction/" + sent.get(0)).toString().contains("COMMITTED"));
+    }
+
+    @Test
+    void aGuardTableThatHidesAnotherCausesAWarning() {
+        World.sql(POSTGRESQL).execute("create schema moved");
+        String moved = POSTGRESQL + (POSTGRESQL.contains("?") ? "&" : "?") + "currentSchema=moved,public";
+        Guard guard = Guard.unsigned(World.plain(moved));
+        assertEquals("[public]", collectWarnings("assent.client", () -> assertDoesNotThrow(guard::createTable)));
+        World.sql(POSTGRESQL).execute("drop schema moved cascade");
     }
 
     @ParameterizedTest

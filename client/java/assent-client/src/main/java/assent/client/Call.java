@@ -67,7 +67,8 @@ public final class Call {
     /** A broker's message counts as an action whose xid is the header {@code id}. */
     static Call ofDelivery(String consumer, String id) {
         if (id == null) {
-            throw new IllegalArgumentException("the message has no header id, so a repetition cannot be recognized");
+            throw new IllegalArgumentException("the message has no header id, so a repetition cannot be recognized. For one "
+                    + "that arrives by HTTP, use Guard.handle()");
         }
         String branch = checkId("consumer", "consumer:" + checkId("consumer", consumer));
         return new Call("", checkId("id", id), "", branch, "action", 0);

@@ -31,6 +31,8 @@ import javax.sql.DataSource;
  * {@code JdbcTemplate}, JPA and {@code @Transactional} methods.
  */
 public final class Guard {
+    private static final String FIND_HIDDEN_TABLE = "select nspname from pg_catalog.pg_class c join pg_catalog.pg_namespace n "
+            + "on n.oid = relnamespace where c.oid = pg_catalog.to_regclass('assent_branch') and nspname <> current_schema()";
     private static final System.Logger LOG = System.getLogger("assent.client");
     /** The cluster's ids are UUIDs of version 8. */
     private static final Pattern MESSAGE_ID = Pattern.compile("[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}");
@@ -94,6 +96,12 @@ public final class Guard {
     /** Creates the table if it is missing. */
     public void createTable() throws SQLException {
         LocalTransaction.runOnConnection(dataSource, (connection, fenced) -> { // MariaDB refuses DDL in an XA branch
+            List<String> hidden = GuardRows.isPostgresql(connection) ? OutboxTable.query(connection, FIND_HIDDEN_TABLE) : null;
+            if (hidden != null) {
+                Warnings.CLIENT.logOnce("The new table assent_branch hides that of the schema {0}, so the calls that it has "
+                        + "recorded run again. Unless each schema is a tenant, replace the new table by the old one",
+                        hidden.get(0));
+            }
             try (Statement statement = connection.createStatement()) {
                 return OwnSql.OTHER.run(() -> statement.execute(GuardRows.createTableSql(connection)));
             }
