@@ -85,8 +85,7 @@ static const struct help others[] = {
      "Adds N to every sequence, Lamport clock and member of a vector clock, and ends the hold of 'assentd "
      "restore --hold-counters'. The default is 10,000 for each lost second, plus the next power of ten "
      "above that, and at least a million. --margin 0 declares that no number was issued after the backup. "
-     "After "
-     "an interruption, repeat the command.",
+     "After an interruption, repeat the command.",
      .audited = true},
     {"login", "", "", "store an access token, read from standard input", NULL,
      "The token is stored in ~/.config/assent/login, which only you can read. It is sent only to these "

@@ -103,7 +103,7 @@ static bool is_command_exempt(const struct apply *a)
     switch (c->type) {
     case COMMAND_TXN_RESOLVE: /* an id that names no namespace stays with the cluster that issued it */
         return prepared_read(&id, arg_bytes(c, TXN_RESOLVE_PREPARED_ID)) && id.xid_size == 0 &&
-               fate_owns_prepared(a->txn, &id);
+               fate_owns_prepared(a->txn, a->level, &id);
     case COMMAND_TXN_ACT:
         return a->level >= LEVEL_MOVED_DOUBTS && is_flagged(a, TXN_ACT_XID);
     case COMMAND_BUSINESS_PAUSE:
@@ -172,7 +172,7 @@ bool sm_has_sealed_namespace(struct sm *sm)
 
 bool sm_owns_prepared(struct sm *sm, const struct prepared_branch *id)
 {
-    return fate_owns_prepared(sm_read(sm), id);
+    return fate_owns_prepared(sm_read(sm), sm_level(sm), id);
 }
 
 bool sm_is_archived_elsewhere(struct sm *sm, const struct prepared_branch *id)

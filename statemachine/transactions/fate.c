@@ -14,7 +14,6 @@
 #include "common/codec/prepared.h"
 #include "common/codec/text.h"
 #include "statemachine/resources/resource.h"
-#include "statemachine/shared/apply_admin.h"
 #include "statemachine/shared/move_state.h"
 #include "statemachine/shared/names.h"
 #include "statemachine/shared/settings.h"
@@ -113,7 +112,7 @@ struct sm_horizon sm_find_horizon(struct sm *sm)
 }
 
 /* Of an id that leaves its xid out, only the index tells the namespace. */
-bool fate_owns_prepared(struct store_txn *store, const struct prepared_branch *id)
+bool fate_owns_prepared(struct store_txn *store, uint32_t level, const struct prepared_branch *id)
 {
     struct assent_bytes ns = {(const uint8_t *)id->ns, id->ns_size};
     uint8_t xid[STORED_XID_BYTES_MAX];
@@ -124,7 +123,7 @@ bool fate_owns_prepared(struct store_txn *store, const struct prepared_branch *i
         return owns;
     if (id->xid_size == 0) {
         const struct assent_bytes stored = {xid, txn_find_prepared(store, id, xid)};
-        if (txn_load(store, stored, &t) && t.presumed && feature_level_load(store) >= LEVEL_MOVED_DOUBTS)
+        if (txn_load(store, stored, &t) && t.presumed && level >= LEVEL_MOVED_DOUBTS)
             return owns; /* its record is in the default namespace, whichever it has belonged to */
         (void)scoped_name(stored, &ns);
     }
@@ -173,7 +172,7 @@ static int parse_prepared_id(struct apply *a, struct prepared_branch *id, struct
     const struct assent_bytes ns = a->command->session.ns;
     if (!prepared_read(id, arg_bytes(a->command, TXN_RESOLVE_PREPARED_ID)))
         return refuse(a, ASSENT_INVALID, "preparedId: assent did not make this id");
-    if (!fate_owns_prepared(a->txn, id))
+    if (!fate_owns_prepared(a->txn, a->level, id))
         return refuse(a, ASSENT_INVALID, "preparedId: it belongs to another cluster");
     const struct assent_bytes own = {(const uint8_t *)id->xid, id->xid_size};
     if (!text_is_utf8(own) || text_has_below(own, ' '))

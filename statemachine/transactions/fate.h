@@ -15,7 +15,7 @@ bool fate_is_tx_decision(const struct apply *a);
 int fate_check_tx_decision(struct apply *a, struct assent_bytes xid, const struct txn *there);
 /* As sm_owns_prepared() of statemachine/move.h. */
 struct prepared_branch;
-bool fate_owns_prepared(struct store_txn *store, const struct prepared_branch *id);
+bool fate_owns_prepared(struct store_txn *store, uint32_t level, const struct prepared_branch *id);
 /* Has a former cluster of its namespace issued the id, and has that cluster an archive? */
 bool fate_is_archived_elsewhere(struct store_txn *store, const struct prepared_branch *id);
 

@@ -208,6 +208,9 @@ static void a_corrected_submission_is_still_recognised(void **state)
             run_command(h, types[i], content, xid, 1);
             assert_int_equal(try_command(h, types[i], content, xid, 9), ASSENT_EXISTS);
             finish_calls(h);
+            if (i == 0 && !shrunk) /* its action may have run before the correction */
+                run_command(h, COMMAND_TXN_ACT,
+                            "{'xid':'saga','act':'settle','decision':'reviewed','by':'a','reason':'r'}");
             drain_queue(h);
         }
     }
