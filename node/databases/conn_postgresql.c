@@ -509,16 +509,19 @@ static void piped_end(struct postgresql *pg)
     free(sql);
 }
 
+enum { OID_BOOL = 16, OID_INT8 = 20, OID_INT2 = 21, OID_INT4 = 23, OID_NUMERIC = 1700 };
+enum { OID_TEXT = 25, OID_BPCHAR = 1042, OID_VARCHAR = 1043, OID_UUID = 2950, OID_JSONB = 3802 };
+
 static void classify_name(struct names *names, int place, const PGresult *description)
 {
     names->state[place] = PQnparams(description) <= 64 ? NAME_KNOWN : NAME_UNUSED;
     for (int i = 0; i < PQnparams(description) && names->state[place] == NAME_KNOWN; i++) {
         const Oid type = PQparamtype(description, i);
-        if (type == 16 || type == 20 || type == 21 || type == 23 ||
-            type == 1700) /* boolean, integers, numeric */
+        if (type == OID_BOOL || type == OID_INT2 || type == OID_INT4 || type == OID_INT8 ||
+            type == OID_NUMERIC)
             names->parsing[place] |= UINT64_C(1) << i;
-        else if (type != 25 && type != 1042 && type != 1043 && type != 2950 &&
-                 type != 3802) /* texts, uuid, jsonb */
+        else if (type != OID_TEXT && type != OID_BPCHAR && type != OID_VARCHAR && type != OID_UUID &&
+                 type != OID_JSONB)
             names->state[place] = NAME_UNUSED;
     }
 }

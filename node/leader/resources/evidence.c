@@ -290,37 +290,21 @@ static struct assent_bytes original_xid(const struct evidence *e, struct assent_
     return xid;
 }
 
-static void select_branches(struct resource_call *call, const char *table, const char *compare,
-                            const char *key, bool postgresql)
+static void select_branches(struct resource_call *call, const char *table, const char *condition,
+                            const struct assent_bytes *args, uint32_t n)
 {
-    char sql[128];
-    snprintf(sql, sizeof sql, "select branch, state from %s where xid %s %s", table, compare,
-             postgresql ? "$1" : "?");
-    const struct assent_bytes text = bytes_of(sql), arg = bytes_of(key);
-    call->request = databases_run(call->node->databases, bytes_of(call->evidence->resource), &text, 1, &arg,
-                                  1, BRANCHES_MAX, REQUEST_MS, on_rows, call);
-}
-
-/* In a namespace, libraries write the scoped row, or the plain one with the token 0. */
-static void select_shared_branches(struct resource_call *call, const char *joined, const char *scope,
-                                   struct assent_bytes xid, bool postgresql)
-{
-    char sql[160], scoped[INCARNATION_KEY_BYTES];
-    snprintf(sql, sizeof sql,
-             "select branch, state from " ASSENT_GUARD_BRANCH_TABLE
-             " where xid in (%s) or xid = %s and token = 0",
-             postgresql ? "$1, $2" : "?, ?", postgresql ? "$3" : "?");
-    incarnation_write_key(scoped, xid, scope);
-    const struct assent_bytes text = bytes_of(sql), args[] = {bytes_of(joined), bytes_of(scoped), xid};
+    char sql[160];
+    snprintf(sql, sizeof sql, "select branch, state from %s where %s", table, condition);
+    const struct assent_bytes text = bytes_of(sql);
     call->request = databases_run(call->node->databases, bytes_of(call->evidence->resource), &text, 1, args,
-                                  3, BRANCHES_MAX, REQUEST_MS, on_rows, call);
+                                  n, BRANCHES_MAX, REQUEST_MS, on_rows, call);
 }
 
 /* The key is that of call_identity.c.  A row under the plain xid may belong to another incarnation. */
 static void search_guard(struct resource_call *call, bool postgresql)
 {
     const struct evidence *e = call->evidence;
-    char scope[INCARNATION_SCOPE_BYTES], key[STORED_XID_BYTES_MAX + 1];
+    char scope[INCARNATION_SCOPE_BYTES], key[STORED_XID_BYTES_MAX + 1], scoped[INCARNATION_KEY_BYTES] = "";
     struct assent_bytes ns, xid = original_xid(e, &ns);
     incarnation_write_scope(scope, e->incarnation, ns, xid);
     if (xid.size == 0)
@@ -329,12 +313,19 @@ static void search_guard(struct resource_call *call, bool postgresql)
         incarnation_write_key(key, xid, scope);
     else
         copy_text(key, sizeof key, stored_xid(e));
-    if (e->incarnation.token == 0 && ns.size > 0) {
+    /* In a namespace, libraries write the scoped row, or the plain one with the token 0. */
+    const bool is_shared = e->incarnation.token == 0 && ns.size > 0;
+    const char *condition = postgresql ? "xid = $1" : "xid = ?";
+    if (is_shared) {
         key[ns.size] = '@';
-        select_shared_branches(call, key, scope, xid, postgresql);
-    } else {
-        select_branches(call, ASSENT_GUARD_BRANCH_TABLE, xid.size == 0 ? "like" : "=", key, postgresql);
+        incarnation_write_key(scoped, xid, scope);
+        condition = postgresql ? "xid in ($1, $2) or xid = $3 and token = 0"
+                               : "xid in (?, ?) or xid = ? and token = 0";
+    } else if (xid.size == 0) {
+        condition = postgresql ? "xid like $1" : "xid like ?";
     }
+    const struct assent_bytes args[] = {bytes_of(key), bytes_of(scoped), xid};
+    select_branches(call, ASSENT_GUARD_BRANCH_TABLE, condition, args, is_shared ? 3 : 1);
 }
 
 static void search_at(struct resource_call *call, bool postgresql)
@@ -345,7 +336,9 @@ static void search_at(struct resource_call *call, bool postgresql)
                         bytes_of("b")))
         return;
     name.gid[name.gtrid_size] = 0;
-    select_branches(call, postgresql ? "assent_at.branch" : "assent_at_branch", "=", name.gid, postgresql);
+    const struct assent_bytes key = bytes_of(name.gid);
+    select_branches(call, postgresql ? "assent_at.branch" : "assent_at_branch",
+                    postgresql ? "xid = $1" : "xid = ?", &key, 1);
 }
 
 /* Go through the searches of all resources until one has to be waited for. */
