@@ -67,7 +67,7 @@ function(assent_databases_kind name option module debian)
         message(FATAL_ERROR "ASSENT_DATABASES_${option}=ON needs ${module}: apt-get install ${debian}")
     endif()
 endfunction()
-assent_databases_kind(PostgreSQL POSTGRESQL libpq libpq-dev)
+assent_databases_kind(PostgreSQL POSTGRESQL libpq libpq-dev databases/postgresql_result.c)
 assent_databases_kind(MariaDB MARIADB libmariadb libmariadb-dev databases/maria_error.c databases/maria_run.c)
 
 # The words of gRPC, for the door and for calls out.

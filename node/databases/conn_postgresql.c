@@ -16,6 +16,7 @@
 
 #include "node/databases/conn.h"
 #include "node/databases/names.h"
+#include "node/databases/postgresql_result.h"
 
 /* A pooler makes up the process id that it reports at login.  It also replays the parameters of an earlier
  * login, so libpq's target_session_attrs would take a promoted server for a standby.  Load balancers send
@@ -64,48 +65,6 @@ struct postgresql {
 
 /* ---- errors ---- */
 
-#define READ_ONLY_STATE "25006"
-
-/* By SQLSTATE; the longest prefix first. */
-static const struct {
-    const char *prefix;
-    enum conn_class class;
-} states[] = {
-    {"42704", CONN_UNKNOWN},
-    {"42710", CONN_EXISTS},
-    {"42P01", CONN_NO_TABLE},
-    {"3F000", CONN_NO_TABLE},
-    {"42501", CONN_FAULT},
-    {"40002", CONN_REFUSED},
-    {"40", CONN_AGAIN},
-    {"55P03", CONN_AGAIN},
-    {"57014", CONN_AGAIN},
-    {"53", CONN_AGAIN},
-    {"08", CONN_LOST},
-    {"57P", CONN_LOST},
-    {"25P03", CONN_LOST},
-    {"0A", CONN_REFUSED},
-    {"21", CONN_REFUSED},
-    {"22", CONN_REFUSED},
-    {"23", CONN_REFUSED},
-    {"27", CONN_REFUSED},
-    {"42", CONN_REFUSED},
-    {"44", CONN_REFUSED},
-    {"54", CONN_REFUSED},
-    {"P0", CONN_REFUSED},
-    {READ_ONLY_STATE, CONN_LOST},
-};
-
-static enum conn_class class_of(const PGconn *handle, const char *sqlstate)
-{
-    if (PQstatus(handle) == CONNECTION_BAD)
-        return CONN_LOST;
-    for (size_t i = 0; sqlstate != NULL && i < sizeof states / sizeof states[0]; i++)
-        if (strncmp(sqlstate, states[i].prefix, strlen(states[i].prefix)) == 0)
-            return states[i].class;
-    return CONN_FAULT;
-}
-
 /* Keep the first error: later ones follow from it. */
 static void fail(struct postgresql *pg, enum conn_class class, const char *text)
 {
@@ -113,22 +72,6 @@ static void fail(struct postgresql *pg, enum conn_class class, const char *text)
         return;
     pg->answer.class = class;
     conn_line(pg->error, sizeof pg->error, text);
-}
-
-/* Is it a message of the server itself that names objects and no value?  A violated constraint shows its
- * values in the detail, which is not used. */
-static bool has_names_only(const PGresult *result, const char *sqlstate)
-{
-    static const char *const prefixes[] = {"23", "25", "40", "42501", "53", "55P03", "57"};
-    const char *function = PQresultErrorField(result, PG_DIAG_SOURCE_FUNCTION);
-    if (function == NULL || strcmp(function, "exec_stmt_raise") == 0 || strncmp(function, "PLy_", 4) == 0)
-        return false;
-    if (strncmp(sqlstate, "42", 2) == 0 && PQresultErrorField(result, PG_DIAG_STATEMENT_POSITION) != NULL)
-        return true; /* found by the parser, which has no parameters */
-    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++)
-        if (strncmp(sqlstate, prefixes[i], strlen(prefixes[i])) == 0)
-            return true;
-    return false;
 }
 
 static void fail_result(struct postgresql *pg, const PGresult *result)
@@ -139,13 +82,13 @@ static void fail_result(struct postgresql *pg, const PGresult *result)
     char line[2 * CONN_ERROR_BYTES_MAX];
     if (sqlstate != NULL && pg->answer.class == CONN_DONE) {
         snprintf(pg->answer.sqlstate, sizeof pg->answer.sqlstate, "%s", sqlstate);
-        pg->answer.names_only = has_names_only(result, sqlstate);
+        pg->answer.names_only = postgresql_has_names_only(result, sqlstate);
     }
-    pg->answer.read_only = strcmp(pg->answer.sqlstate, READ_ONLY_STATE) == 0;
+    pg->answer.read_only = strcmp(pg->answer.sqlstate, POSTGRESQL_READ_ONLY_STATE) == 0;
     snprintf(line, sizeof line, "%s%s%s%s%s%s", text != NULL ? text : PQresultErrorMessage(result),
              hint != NULL ? ": " : "", hint != NULL ? hint : "", sqlstate != NULL ? " (" : "",
              sqlstate != NULL ? sqlstate : "", sqlstate != NULL ? ")" : "");
-    fail(pg, class_of(pg->handle, sqlstate), line);
+    fail(pg, postgresql_classify_error(pg->handle, sqlstate), line);
 }
 
 /* ---- answering ---- */
@@ -509,38 +452,13 @@ static void piped_end(struct postgresql *pg)
     free(sql);
 }
 
-enum { OID_BOOL = 16, OID_INT8 = 20, OID_INT2 = 21, OID_INT4 = 23, OID_NUMERIC = 1700 };
-enum { OID_TEXT = 25, OID_BPCHAR = 1042, OID_VARCHAR = 1043, OID_UUID = 2950, OID_JSONB = 3802 };
-
-static void classify_name(struct names *names, int place, const PGresult *description)
-{
-    names->state[place] = PQnparams(description) <= 64 ? NAME_KNOWN : NAME_UNUSED;
-    for (int i = 0; i < PQnparams(description) && names->state[place] == NAME_KNOWN; i++) {
-        const Oid type = PQparamtype(description, i);
-        if (type == OID_BOOL || type == OID_INT2 || type == OID_INT4 || type == OID_INT8 ||
-            type == OID_NUMERIC)
-            names->parsing[place] |= UINT64_C(1) << i;
-        else if (type != OID_TEXT && type != OID_BPCHAR && type != OID_VARCHAR && type != OID_UUID &&
-                 type != OID_JSONB)
-            names->state[place] = NAME_UNUSED;
-    }
-}
-
-static bool may_use_name(const struct names *names, int place, const struct conn_statement *st)
-{
-    for (uint32_t i = 0; i < st->n && i < 64; i++)
-        if (st->values[i].type == CONN_TEXT && (names->parsing[place] >> i & 1) != 0)
-            return false;
-    return names->state[place] != NAME_UNUSED;
-}
-
 /* False: that was all. */
 static bool piped_take(struct postgresql *pg, PGresult *result)
 {
     if (result != NULL && PQresultStatus(result) == PGRES_PIPELINE_SYNC)
         return false;
     if (pg->describing && !pg->stopped && PQresultStatus(result) == PGRES_COMMAND_OK)
-        classify_name(&pg->names, pg->parsed[pg->answer.at], result);
+        postgresql_classify_name(&pg->names, pg->parsed[pg->answer.at], result);
     if (result != NULL)
         return pg->stopped || result_take(pg, result);
     if (PQstatus(pg->handle) == CONNECTION_BAD)
@@ -601,7 +519,7 @@ static void sent(struct postgresql *pg, int ok)
         return;
     if (PQstatus(pg->handle) == CONNECTION_BAD)
         watch_drop(pg);
-    fail(pg, ok == 1 ? CONN_LOST : class_of(pg->handle, NULL), PQerrorMessage(pg->handle));
+    fail(pg, ok == 1 ? CONN_LOST : postgresql_classify_error(pg->handle, NULL), PQerrorMessage(pg->handle));
     answer_later(pg);
 }
 
@@ -627,7 +545,7 @@ static int send_prepared(struct postgresql *pg, const char *sql, const struct co
         if (st->values[i].type != CONN_NULL)
             whole = (values[i] = copy(st->values[i].text)) != NULL;
     int place = named ? names_place(&pg->names, sql) : -1, ok = whole;
-    if (place >= 0 && !may_use_name(&pg->names, place, st))
+    if (place >= 0 && !postgresql_may_use_name(&pg->names, place, st))
         place = -1;
     const char *name = place >= 0 ? pg->names.name[place] : NULL;
     if (ok && place >= 0 && pg->names.state[place] == NAME_NEW) {
