@@ -204,14 +204,16 @@ static void prepared_run(struct mariadb *m)
 #define KEPT(name) "if(@@" name " = @@global." name ", '@@" name "', quote(@@" name "))"
 
 /* Whatever the server's defaults are: texts are UTF-8, a read sees only committed rows and leaves no snapshot
- * open, COMMIT only commits, and a value that does not fit is an error.  MariaDB's time limit would end the
- * wait for a replica and report success.  It fails if a statement has changed the database or the role. */
+ * open, COMMIT only commits, a value that does not fit is an error, and no result is cut short.  MariaDB's time
+ * limit would end the wait for a replica and report success.  It fails if a statement has changed the database
+ * or the role. */
 static bool define_session(struct mariadb *m)
 {
     char sql[2048];
     const int size = snprintf(
         sql, sizeof sql,
         "set autocommit = if(" LOGIN " = %s, 'ON', 'changed'), completion_type = 0, time_zone = %s, "
+        "sql_safe_updates = 0, sql_select_limit = 18446744073709551615, "
         "character_set_client = utf8mb4, character_set_results = utf8mb4, collation_connection = "
         "if(@@character_set_connection = 'utf8mb4', @@collation_connection, 'utf8mb4_general_ci'), "
         "/*M! max_statement_time = if(@@log_bin and @@rpl_semi_sync_master_enabled, 0, "

@@ -249,6 +249,45 @@ static void a_reused_session_is_like_a_new_one(void **state)
     world_resource.revision++;
 }
 
+static void sessions_keep_their_time_zone_and_have_no_interactive_limits(void **state)
+{
+    (void)state;
+    only_for(!world_postgresql, "MariaDB and MySQL");
+    const struct sm_resource before = world_resource;
+    world_exec("create table zones (zone text); create user zoned@localhost; "
+               "grant select, insert, update on * to zoned@localhost");
+    world_exec("set global init_connect = 'set time_zone = \\'+03:00\\'', global sql_safe_updates = 1, "
+               "global sql_select_limit = 1");
+    world_resource.user = bytes_of("zoned"); /* init_connect spares administrators */
+    world_resource.pool = 1;
+    world_resource.revision++;
+    commit_statements("zone-1", "insert into zones values (@@time_zone);update zones set zone = zone");
+    commit_statements("zone-2", "insert into zones values (@@time_zone);update zones set zone = zone");
+    world_resource.user = before.user;
+    world_resource.pool = before.pool;
+    world_resource.revision++;
+    assert_int_equal(world_run("select 1 from zones where zone = '+03:00'")->rows, 2);
+    world_exec(
+        "set global init_connect = '', global sql_safe_updates = 0, global sql_select_limit = default");
+}
+
+static void deferred_triggers_run_at_the_prepare(void **state)
+{
+    (void)state;
+    only_for(world_postgresql, "PostgreSQL");
+    world_exec("create table orders (id int); create table lines (id int); "
+               "create function add_lines() returns trigger language plpgsql as "
+               "$$ begin insert into lines values (1); insert into lines values (-1); return null; end $$; "
+               "create function check_lines() returns trigger language plpgsql as "
+               "$$ begin assert (select sum(id) = 0 from lines); return null; end $$; "
+               "create constraint trigger t after insert on orders initially deferred "
+               "for each row execute function add_lines(); "
+               "create constraint trigger t after insert on lines initially deferred "
+               "for each row execute function check_lines()");
+    commit_statements("triggers", "insert into orders values (1)");
+    assert_int_equal(world_number("select count(*) from lines"), 2);
+}
+
 static void a_branch_belongs_to_the_role_of_the_resource(void **state)
 {
     (void)state;
@@ -611,6 +650,8 @@ int main(void)
         cmocka_unit_test(a_migration_changes_the_types_of_parameters),
         cmocka_unit_test(parameters_and_procedures_follow_the_same_rules_everywhere),
         cmocka_unit_test(a_reused_session_is_like_a_new_one),
+        cmocka_unit_test(sessions_keep_their_time_zone_and_have_no_interactive_limits),
+        cmocka_unit_test(deferred_triggers_run_at_the_prepare),
         cmocka_unit_test(a_branch_belongs_to_the_role_of_the_resource),
         cmocka_unit_test(numbers_keep_every_digit),
         cmocka_unit_test(refusals_leave_nothing),
