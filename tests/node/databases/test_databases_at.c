@@ -355,20 +355,27 @@ static void pruning_deletes_only_expired_rows_of_this_cluster(void **state)
     (void)state;
     struct prune_order order = {.age_s = 30 * 86400, .tag = WORLD_TAG, .draw = 0xabcdef0000000021};
     const char *at_table = PG("assent_at.branch", "assent_at_branch");
-    struct branch open = debit("pruned-open"), prepared = debit("abcdef0000000021000");
+    struct branch open = debit("pruned-open"), prepared = debit("abcdef00000000210000000000000000");
     prepared.at = false;
     prepared.statements = "update fee set v = 3";
     expect(world_call(SM_OP_TRY, &open), SM_OUTCOME_SUCCESS, "");
     world_exec("delete from assent_branch");
-    world_exec("insert into assent_branch (xid, branch, state, token) select 'abcdef00000000210001', "
-               "concat('b', n), 1, 0 "
-               "from (with recursive c (n) as (select 1 union all select n + 1 from c where n < 450) select "
-               "n from c) c");
+    world_exec(
+        "insert into assent_branch (xid, branch, state, token) select 'abcdef00000000210000000000000001', "
+        "concat('b', n), 1, 0 "
+        "from (with recursive c (n) as (select 1 union all select n + 1 from c where n < 450) select "
+        "n from c) c");
     world_exec("insert into assent_branch (xid, branch, state, token) values "
                "('it''s \xe8\x8c\xb6\x1f"
                "0001100000000007', 'ours', 4, 0), ('order\x1f"
                "0001200000000007', 'other', 2, 0), "
-               "('order', 'other', 2, 1), ('abcdef00000000210002', 'kept', -1, 0)");
+               "('order', 'other', 2, 1), ('abcdef00000000210000000000000002', 'kept', -1, 0), "
+               "('shop@abcdef00000000210000000000000004', 'ours', 2, 1), "
+               "('abcdef00000000210000000000000004\x1f@0123456789abcdef', 'ours', 5, 1), "
+               "('ship-abcdef00000000210000000000000004', 'other', 2, 1), "
+               "('abcdef00000000210000000000000004-ship', 'other', 2, 1), "
+               "('abcdef00000000210000000000000004\x1f"
+               "0001200000000007', 'other', 2, 1)");
     world_exec("insert into %s (xid, branch, state, token) values ('assent:000000000001:x', 'kept', 2, 0)",
                at_table);
     for (int i = 0; i < 2; i++)
@@ -376,14 +383,15 @@ static void pruning_deletes_only_expired_rows_of_this_cluster(void **state)
                    i == 0 ? "assent_branch" : at_table);
     world_exec("update assent_branch set update_time = create_time; update %s set update_time = create_time",
                at_table);
-    world_exec("insert into assent_branch (xid, branch, state, token) values ('abcdef00000000210003', "
-               "'kept', 2, 0)");
+    world_exec(
+        "insert into assent_branch (xid, branch, state, token) values ('abcdef00000000210000000000000003', "
+        "'kept', 2, 0)");
     expect(world_call(SM_OP_TRY, &prepared), SM_OUTCOME_SUCCESS, ""); /* its row is locked */
 
     assert_true(strtol(prune(&order)->cell[PRUNE_DELETED], NULL, 10) > 451);
-    assert_int_equal(world_number("select count(*) from assent_branch"), 4);
+    assert_int_equal(world_number("select count(*) from assent_branch"), 7);
     order.exclusive = true;
-    assert_string_equal(prune(&order)->cell[PRUNE_DELETED], "2");
+    assert_string_equal(prune(&order)->cell[PRUNE_DELETED], "5");
     assert_int_equal(world_number("select count(*) from assent_branch where branch = 'kept'"), 2);
     order.after = bytes_of("a..");
     assert_string_equal(prune(&order)->cell[PRUNE_EXAMINED], "2");
