@@ -348,6 +348,8 @@ bool sm_awaits_commit(struct sm *sm, struct assent_bytes xid);
 /* Begins the reason of the rollback that the leader puts before a commit with an unprepared branch.  The
  * refusal of that commit repeats such a reason. */
 #define SM_REASON_UNPREPARED "not prepared: "
+/* Ends the refusal of a workflow's step that is recorded already, if this request may have recorded it. */
+#define SM_SAME_RESULT " with the same result"
 /* The xid as the participant knows it, and its namespace. */
 struct assent_bytes sm_work_xid(const struct sm_work *work, struct assent_bytes *ns);
 /* Take the first header off `*headers`.  False: none left. */

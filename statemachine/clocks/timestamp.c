@@ -376,11 +376,18 @@ static enum assent_order order_of(uint64_t a, uint64_t b)
 
 static struct verdict timestamp_order(const struct event *a, const struct event *b)
 {
-    const struct event *later = a->position < b->position ? b : a;
-    if (a->position == b->position)
+    const enum assent_order by_position = order_of(a->position, b->position);
+    const enum assent_order by_arrival =
+        a->time_us == b->time_us ? by_position : order_of((uint64_t)a->time_us, (uint64_t)b->time_us);
+    const struct event *later = by_arrival == ASSENT_BEFORE ? b : a;
+    /* A restored cluster uses the positions again that followed its backup. */
+    const bool is_one_log = by_arrival == by_position;
+    if (by_arrival == ASSENT_EQUAL)
         return (struct verdict){ASSENT_EQUAL, "SAME", true, "it is one event"};
+    if (!later->synced && !is_one_log)
+        return (struct verdict){by_arrival, "TIME", false, "the cluster was restored between them"};
     if (!later->synced) {
-        return (struct verdict){order_of(a->position, b->position), "LOG", true,
+        return (struct verdict){by_arrival, "LOG", true,
                                 "the later one was created here when the other was in the log already"};
     }
     enum assent_order by_vector;
@@ -408,8 +415,7 @@ static struct verdict timestamp_order(const struct event *a, const struct event 
         return (struct verdict){order_of((uint64_t)a->origin_time_us, (uint64_t)b->origin_time_us), "TIME",
                                 false, "only wall times tell them apart, and the clocks of nodes differ"};
     }
-    return (struct verdict){order_of(a->position, b->position), "LOG", false,
-                            "only the order of arrival tells them apart"};
+    return (struct verdict){by_arrival, "LOG", false, "only the order of arrival tells them apart"};
 }
 
 /* The stamp that the event brought, or else the one that it got here. */
@@ -468,6 +474,7 @@ static bool load_archived_event(const struct apply *a, struct event *e, struct a
         *e = (struct event){.id = id,
                             .node = codec_as_bytes(codec_get(shown, "node")),
                             .position = codec_as_uint(codec_get(shown, "position")),
+                            .time_us = codec_as_int(codec_get(shown, "timeUs")),
                             .lamport = codec_as_uint(codec_get(shown, "lamport")),
                             .origin_time_us = origin_us > 0 ? origin_us : 0,
                             .origin_lamport = codec_as_uint(codec_get(shown, "originLamport")) & INT64_MAX,

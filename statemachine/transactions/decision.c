@@ -123,7 +123,8 @@ bool decision_lacks_evidence(struct store_txn *store, struct assent_bytes xid, c
 
 /* ---- what follows ---- */
 
-#define LEVEL_LATE_TRIES 22
+#define LEVEL_LATE_TRIES      22
+#define LEVEL_STOPPED_COMMITS 23
 
 /* A skipped cancel leaves no tombstone, so an AT try that is still running can commit afterwards. */
 static enum txn_outcome compare_skip(const struct apply *a, const struct txn *t, uint64_t found)
@@ -155,6 +156,10 @@ static enum txn_outcome compare_evidence(const struct apply *a, const struct txn
     if ((kind == DECIDES_COMMIT && rolled_back) || (kind == DECIDES_ROLLBACK && committed) ||
         (kind == DECIDES_STOP && committed && (t->outbox || (found & SM_FOUND_PREPARED) != 0)))
         return TXN_OUTCOME_HEURISTIC;
+    /* Once the transaction is deleted, the orphan scan rolls such a branch back. */
+    if (kind == DECIDES_STOP && txn_stands(t) == TXN_COMMITTING && (found & SM_FOUND_PREPARED) != 0 &&
+        a->level >= LEVEL_STOPPED_COMMITS)
+        return TXN_OUTCOME_UNVERIFIED;
     const bool proven = (kind == DECIDES_COMMIT && committed) || (kind == DECIDES_ROLLBACK && rolled_back);
     return (found & SM_FOUND_UNREADABLE) != 0 && !proven ? TXN_OUTCOME_UNVERIFIED : TXN_OUTCOME_NONE;
 }

@@ -78,8 +78,27 @@ bool txn_match_digest(struct store_txn *store, struct assent_bytes xid, const st
                       const struct digest_maker *d, bool topics)
 {
     struct digest_maker kept;
-    return load_digest(store, xid, there, &kept) && kept.head == (uint32_t)d->head &&
-           (topics || kept.plans == (uint32_t)d->plans);
+    if (!load_digest(store, xid, there, &kept))
+        return false;
+    if (kept.head == (uint32_t)d->head)
+        return topics || kept.plans == (uint32_t)d->plans;
+    return topics && kept.head == (uint32_t)hash_number(d->plans, d->head) &&
+           kept.plans == (uint32_t)d->plans;
+}
+
+static void save_digest(struct store_txn *store, struct assent_bytes xid, uint64_t head, uint64_t plans)
+{
+    uint8_t bytes[8];
+    struct row_writer w = {bytes, 0, sizeof bytes};
+    row_put_u32(&w, (uint32_t)head);
+    row_put_u32(&w, (uint32_t)plans);
+    txn_row_put(store, xid, TXN_ROW_SUBMITTED, row_written(&w));
+}
+
+/* The head includes the plans, which tells it from a digest of the subscribers' branches. */
+void txn_store_topic_digest(struct store_txn *store, struct assent_bytes xid, const struct digest_maker *d)
+{
+    save_digest(store, xid, hash_number(d->plans, d->head), d->plans);
 }
 
 static struct digest_maker digest_stored(struct apply *a, struct assent_bytes xid, const struct txn *t)
@@ -100,15 +119,10 @@ static struct digest_maker digest_stored(struct apply *a, struct assent_bytes xi
 void txn_change_submitted(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t ordinal,
                           const struct branch_plan *plan)
 {
-    uint8_t bytes[8];
-    struct row_writer w = {bytes, 0, sizeof bytes};
     const struct digest_maker d = digest_stored(a, xid, t);
     branch_plan_change(a, xid, ordinal, plan); /* first, because it may borrow from the store */
-    if (a->level < LEVEL_REPEATS_KEPT)
-        return;
-    row_put_u32(&w, (uint32_t)d.head);
-    row_put_u32(&w, (uint32_t)d.plans);
-    txn_row_put(a->txn, xid, TXN_ROW_SUBMITTED, row_written(&w));
+    if (a->level >= LEVEL_REPEATS_KEPT)
+        save_digest(a->txn, xid, d.head, d.plans);
 }
 
 /* ---- the names of branches ---- */

@@ -38,11 +38,13 @@ struct digest_maker txn_start_digest(const struct txn *t, struct assent_bytes cu
 void txn_digest_callback(struct digest_maker *d, struct assent_bytes url, struct assent_bytes name,
                          struct assent_bytes data);
 void txn_digest_branch(struct digest_maker *d, const struct branch_plan *plan);
-/* `topics`: a step goes to a topic.  Its subscribers may have changed, so only the payloads are compared. */
+/* `topics`: a step goes to a topic.  Its subscribers may have changed, so only the payloads are compared,
+ * unless txn_store_topic_digest() has kept the steps as they were submitted. */
 bool txn_match_digest(struct store_txn *store, struct assent_bytes xid, const struct txn *there,
                       const struct digest_maker *d, bool topics);
+void txn_store_topic_digest(struct store_txn *store, struct assent_bytes xid, const struct digest_maker *d);
 /* branch_plan_change() that keeps the digest, so that the submission is still recognised.  Only a transaction
- * that has shrunk, or was changed here, matches any digest. */
+ * that has shrunk, or whose digest is stored, matches any digest. */
 void txn_change_submitted(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t ordinal,
                           const struct branch_plan *plan);
 

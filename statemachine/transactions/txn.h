@@ -191,7 +191,7 @@ enum txn_row_kind {
     TXN_ROW_RESULT = 5,   /* of a workflow */
     TXN_ROW_CHILD = 6,    /* + xid of a nested transaction */
     TXN_ROW_NAMES = 7,
-    TXN_ROW_SUBMITTED = 8 /* the digests of the submission, once a branch of it was corrected (shrink.h) */
+    TXN_ROW_SUBMITTED = 8 /* the digests of a submission that its branches no longer show (shrink.h) */
 };
 struct assent_bytes txn_row_get(struct store_txn *store, struct assent_bytes xid, enum txn_row_kind kind);
 void txn_row_put(struct store_txn *store, struct assent_bytes xid, enum txn_row_kind kind,

@@ -231,9 +231,21 @@ int txn_begin_check(struct apply *a)
     return rv;
 }
 
+#define LEVEL_REUSED_PARENTS 23
+
+/* A child can outlive its parent's retention, after which another transaction may take the parent's xid. */
+static bool has_former_parent(struct apply *a, const struct txn *child)
+{
+    struct txn parent;
+    return a->level >= LEVEL_REUSED_PARENTS && child->parent.size > 0 &&
+           txn_load(a->txn, child->parent, &parent) && parent.created_us > child->created_us;
+}
+
 bool txn_same(struct apply *a, struct assent_bytes xid, const struct txn *there, const struct txn *t,
               const struct branch_plan *plans, uint32_t n, uint32_t options)
 {
+    if (has_former_parent(a, there))
+        return false;
     bool same = !there->shrunk && there->begun == n && txn_head_same(a, xid, there, t, options);
     for (uint32_t i = 0; same && i < n; i++)
         same = branch_same(a, xid, there, i, &plans[i]);

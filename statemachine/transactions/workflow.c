@@ -210,6 +210,19 @@ static int load_active(struct apply *a, struct assent_bytes xid, struct txn *t)
     return t->status == TXN_ACTIVE ? ASSENT_OK : txn_decided(a, t);
 }
 
+#define LEVEL_SAME_RESULTS 23
+
+static bool has_same_result(struct apply *a, struct assent_bytes xid, const struct txn *t, uint32_t ordinal,
+                            enum sm_outcome outcome)
+{
+    struct branch_plan plan;
+    struct branch_progress p;
+    if (a->level < LEVEL_SAME_RESULTS || !branch_plan_load(a->txn, xid, ordinal, &plan))
+        return false;
+    branch_progress_load(a->txn, xid, ordinal, t, &plan, &p);
+    return p.action == outcome && bytes_equal(plan.payload, arg_bytes(a->command, WORKFLOW_STEP_DATA));
+}
+
 /* Record the result of a step: once for each branch and op. */
 int workflow_step(struct apply *a)
 {
@@ -230,7 +243,11 @@ int workflow_step(struct apply *a)
     snprintf(name, sizeof(name), "%.*s/%.*s", (int)branch.size, (const char *)branch.base, (int)op.size,
              (const char *)op.base);
     if (branch_find(a->txn, xid, bytes_of(name), &ordinal))
-        return refuse(a, ASSENT_BRANCH_EXISTS, "step %s is recorded already", name);
+        return refuse(a, ASSENT_BRANCH_EXISTS,
+                      has_same_result(a, xid, &t, ordinal, outcome)
+                          ? "step %s is recorded already" SM_SAME_RESULT
+                          : "step %s is recorded already",
+                      name);
     if (t.branches == STEPS_MAX || t.cursor + data.size > STEPS_BYTES_MAX)
         return refuse(a, ASSENT_LIMIT, "a workflow records %d steps and %u bytes of data", STEPS_MAX,
                       STEPS_BYTES_MAX);

@@ -373,8 +373,12 @@ def check_history_after_restores(pg, participant):
         lost = [cluster.run_saga(url, xid) for xid in ("127.0.0.1:8091:7", "lost")]
         times = [cluster.call("GET", f"/transaction/status/{xid}")["createdUs"] for xid in lost]
         act("lost")
+        cluster.call("POST", "/timestamp/event", {"eventId": "paid"})
         cluster.await_archived()
     with Cluster(BUILD, backup=older, listeners=["seata"]) as cluster:
+        cluster.call("POST", "/timestamp/event", {"eventId": "shipped"})
+        order = cluster.call("GET", "/timestamp/compare?eventId1=paid&eventId2=shipped")
+        assert (order["order"], order["certain"]) == ("BEFORE", False), order
         assert verify() == (True, 5)  # even before it may write: two backups, with two rows each, and one act
         cluster.run_saga(url, "second")
         take_over()

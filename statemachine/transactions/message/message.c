@@ -241,14 +241,23 @@ static int head_parse(struct apply *a, struct txn *t)
     return outbox_parse(a, t);
 }
 
-static int match_digest(struct apply *a, struct assent_bytes xid, const struct txn *there,
-                        const struct txn *t, bool *same)
+/* The digest of a message to a topic is stored, because its branches have only the subscribers' URLs. */
+#define LEVEL_TOPIC_DIGESTS 23
+
+static bool has_topics(const struct apply *a)
+{
+    struct assent_bytes topic = {NULL, 0};
+    for (uint32_t i = 0; i < codec_size(steps_of(a)) && topic.size == 0; i++)
+        (void)topic_url(codec_as_bytes(codec_at(codec_at(steps_of(a), i), SAGA_STEP_ACTION_URL)), &topic);
+    return topic.size > 0;
+}
+
+static int digest_command(struct apply *a, const struct txn *t, struct digest_maker *digest)
 {
     static const struct assent_bytes nothing = {NULL, 0};
-    struct digest_maker digest = txn_start_digest(t, arg_bytes(a->command, TXN_BEGIN_CUSTOM_DATA));
-    bool topics = false;
     char url[OUTBOX_URL_BYTES];
-    txn_digest_callback(&digest, outbox_find_query_url(a, url), nothing,
+    *digest = txn_start_digest(t, arg_bytes(a->command, TXN_BEGIN_CUSTOM_DATA));
+    txn_digest_callback(digest, outbox_find_query_url(a, url), nothing,
                         outbox_get_argument(a, MESSAGE_DATABASE_IDENTITY));
     for (uint32_t i = 0; i < codec_size(steps_of(a)); i++) {
         struct branch_plan s;
@@ -257,11 +266,20 @@ static int match_digest(struct apply *a, struct assent_bytes xid, const struct t
         int rv = parse_step(a, i, name, &s, &topic);
         if (rv != ASSENT_OK)
             return rv;
-        topics = topics || topic.size > 0;
-        txn_digest_branch(&digest, &s);
+        if (topic.size > 0)
+            s.url[SM_OP_ACTION] = topic;
+        txn_digest_branch(digest, &s);
     }
-    *same = txn_match_digest(a->txn, xid, there, &digest, topics);
     return ASSENT_OK;
+}
+
+static int match_digest(struct apply *a, struct assent_bytes xid, const struct txn *there,
+                        const struct txn *t, bool *same)
+{
+    struct digest_maker digest;
+    const int rv = digest_command(a, t, &digest);
+    *same = rv == ASSENT_OK && txn_match_digest(a->txn, xid, there, &digest, has_topics(a));
+    return rv;
 }
 
 static int message_same(struct apply *a, struct assent_bytes xid, const struct txn *there,
@@ -280,9 +298,12 @@ static int message_same(struct apply *a, struct assent_bytes xid, const struct t
             bytes_equal(there->ordering_key, t->ordering_key);
     if (!*same)
         return ASSENT_OK;
-    const int rv = steps_same(a, xid, there, same);
-    if (rv != ASSENT_OK || *same || txn_row_get(a->txn, xid, TXN_ROW_SUBMITTED).size == 0)
-        return rv;
+    const bool has_digest = txn_row_get(a->txn, xid, TXN_ROW_SUBMITTED).size > 0;
+    if (!has_digest || a->level < LEVEL_TOPIC_DIGESTS || !has_topics(a)) {
+        const int rv = steps_same(a, xid, there, same);
+        if (rv != ASSENT_OK || *same || !has_digest)
+            return rv;
+    }
     return match_digest(a, xid, there, t, same);
 }
 
@@ -301,6 +322,9 @@ static void message_write(struct apply *a, struct assent_bytes xid, struct txn *
     if (prepared && !t->callback)
         t->deadline_us = ask_us;
     txn_write(a, xid, t, p->branches, p->n, MESSAGE_OPTIONS);
+    struct digest_maker digest;
+    if (a->level >= LEVEL_TOPIC_DIGESTS && has_topics(a) && digest_command(a, t, &digest) == ASSENT_OK)
+        txn_store_topic_digest(a->txn, xid, &digest);
     outbox_add(a, xid, t);
     if (t->ordering_key.size > 0)
         ordering_append(a, xid, t);

@@ -186,10 +186,22 @@ static int act_perform(struct apply *a, struct assent_bytes xid, struct txn *t, 
 }
 
 #define LEVEL_CORRECTIONS_FLAGGED 22
+#define LEVEL_UNANSWERED_FLAGGED  23
+
+/* Has the service itself responded with this error?  A gateway also reports the loss of a response. */
+static bool is_service_error(struct assent_bytes error)
+{
+    static const char *const losses[] = {"HTTP 502", "HTTP 503", "HTTP 504",
+                                         "gRPC 1 ",  "gRPC 4 ",  "gRPC 14 "};
+    for (size_t i = 0; i < sizeof losses / sizeof losses[0]; i++)
+        if (bytes_have_prefix(error, bytes_of(losses[i])))
+            return false;
+    return bytes_have_prefix(error, bytes_of("HTTP ")) || bytes_have_prefix(error, bytes_of("gRPC "));
+}
 
 /* Call it before the correction.  Could the work have been done with the old URL or payload, without a report?
- * A guard would then skip the corrected call, and another database would repeat the work.  A service that has
- * failed is the usual reason for a correction, and is taken at its word. */
+ * A guard would then skip the corrected call, and another database would repeat the work.  A service's own
+ * error is the usual reason for a correction, and is taken at its word. */
 static bool may_have_run(struct apply *a, struct assent_bytes xid, const struct txn *t,
                          struct assent_bytes name)
 {
@@ -200,8 +212,12 @@ static bool may_have_run(struct apply *a, struct assent_bytes xid, const struct 
         !branch_load(a->txn, xid, name, &ordinal, &plan))
         return false;
     branch_progress_load(a->txn, xid, ordinal, t, &plan, &p);
-    return p.status != BRANCH_FAILED &&
-           (database_has(&plan) || (p.errors == 0 && arg_present(a->command, TXN_CORRECT_PAYLOAD)));
+    const bool has_failed =
+        p.errors > 0 && (a->level < LEVEL_UNANSWERED_FLAGGED || is_service_error(p.error));
+    const bool changes_payload =
+        arg_present(a->command, TXN_CORRECT_PAYLOAD) ||
+        (a->level >= LEVEL_UNANSWERED_FLAGGED && arg_present(a->command, TXN_CORRECT_PAYLOAD_BASE64));
+    return p.status != BRANCH_FAILED && (database_has(&plan) || (changes_payload && !has_failed));
 }
 
 int act_one(struct apply *a, struct assent_bytes xid, struct txn *t, const struct order *o)

@@ -641,6 +641,23 @@ static void a_decision_on_a_lost_transaction_leaves_an_outcome(void **state)
     }
 }
 
+static void a_stopped_commit_stays_while_a_database_waits(void **state)
+{
+    struct sm_harness *h = *state;
+    char args[200];
+    name_cluster(h, 23, 1);
+    ok(h, COMMAND_TXN_BEGIN,
+       "{'xid':'t','mode':'AT','branches':[{'branch':'a','confirmUrl':'http://p/c','cancelUrl':'http://p/"
+       "x'}]}");
+    ok(h, COMMAND_TXN_COMMIT, "{'xid':'t'}");
+    snprintf(args, sizeof args, "{'xid':'t','act':'force','evidence':[{'xid':'t','found':%u}]," WHO "}",
+             SM_FOUND_PREPARED);
+    ok(h, COMMAND_TXN_ACT, args);
+    sm_advance(h, 8 * 86400000);
+    ok(h, COMMAND_TICK, "{}");
+    expect(h, "t", "STOPPED", "UNVERIFIED");
+}
+
 #define TEST(f)       cmocka_unit_test_setup_teardown(f, setup, sm_harness_teardown)
 #define TEST_LEVEL(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
 
@@ -670,6 +687,7 @@ int main(void)
         TEST(a_parent_in_doubt_keeps_the_outcome_of_a_stopped_child),
         TEST(a_settled_root_answers_for_all_descendants),
         TEST_LEVEL(no_operator_rolls_a_workflow_back),
+        TEST_LEVEL(a_stopped_commit_stays_while_a_database_waits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

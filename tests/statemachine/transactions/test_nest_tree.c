@@ -66,6 +66,25 @@ static void what_a_stopped_transaction_left_committed_is_final(void **state)
     assert_string_equal(said, "p:STOPPED! q:COMMITTED! r:COMMITTING");
 }
 
+static void a_new_parent_does_not_get_the_child_of_a_former_one(void **state)
+{
+    enum { DAY_MS = 86400000 };
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':23,'draw':258,'cluster':5,'incarnation':1,'wallUs':1}");
+    begun(h, "p", "", "'timeoutMs':0");
+    begun(h, "q", "p", BRANCH);
+    begun(h, "q", "p", BRANCH);
+    assert_int_equal(commit(h, "q"), ASSENT_OK);
+    assert_int_equal(commit(h, "p"), ASSENT_OK);
+    sm_advance(h, DAY_MS);
+    report(h, "q", "b", CONFIRM, SUCCESS);
+    sm_advance(h, 6 * DAY_MS + 1000);
+    ok(h, COMMAND_TICK, "{}");
+    stands(h, "p", "");
+    begun(h, "p", "", "'timeoutMs':0");
+    assert_int_equal(begin(h, "q", "p", BRANCH), ASSENT_EXISTS);
+}
+
 /* ---- freezes ---- */
 
 static int freeze(struct sm_harness *h, const char *xid, const char *resource)
@@ -224,6 +243,7 @@ int main(void)
         T(a_nested_saga_has_the_last_word_when_nobody_can_turn_it),
         T(a_saga_that_may_turn_is_not_final),
         T(what_a_stopped_transaction_left_committed_is_final),
+        T(a_new_parent_does_not_get_the_child_of_a_former_one),
         T(nobody_waits_for_who_waits_for_it),
         T(a_saga_lets_go_by_itself),
         T(only_what_goes_forward_takes_children),

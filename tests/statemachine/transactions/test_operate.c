@@ -318,22 +318,28 @@ static void a_correction_during_a_call_is_audited_and_does_not_wait(void **state
 static void a_correction_of_a_call_that_may_have_run_is_flagged(void **state)
 {
     static const struct {
-        const char *xid, *change, *outcome;
-        bool has_failed;
-    } rows[] = {{"a", "'payload':2", "UNVERIFIED", false},
-                {"b", "'payload':2", "", true},
-                {"c", "'url':'http://new/'", "", false}};
+        const char *xid, *change, *outcome, *error;
+    } rows[] = {{"a", "'payload':2", "UNVERIFIED", NULL},
+                {"b", "'payload':2", "", "HTTP 500: no such account"},
+                {"c", "'url':'http://new/'", "", NULL},
+                {"d", "'payload':2", "UNVERIFIED", "Operation timed out after 10 milliseconds"},
+                {"e", "'payload':2", "UNVERIFIED", "HTTP 504"},
+                {"f", "'payload':2", "UNVERIFIED", "gRPC 4 DEADLINE_EXCEEDED"},
+                {"g", "'payload':2", "", "gRPC 13 INTERNAL"},
+                {"h", "'url':'http://new/'", "", "HTTP 502"}};
     struct sm_harness *h = *state;
-    ok(h, COMMAND_FEATURE_LEVEL, "{'level':22,'draw':258,'cluster':5,'incarnation':1,'wallUs':1}");
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':23,'draw':258,'cluster':5,'incarnation':1,'wallUs':1}");
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const char *xid = rows[i].xid;
         ok(h, COMMAND_SAGA_SUBMIT,
            format("{'xid':'%s','steps':[{'branch':'b','actionUrl':'http://old/'}]}", xid));
-        if (rows[i].has_failed)
-            report(h, xid, "b", SM_OP_ACTION, 0, false);
+        if (rows[i].error != NULL)
+            ok(h, COMMAND_BRANCH_REPORT,
+               format("{'xid':'%s','branch':'b','op':%d,'attempt':0,'success':false,'error':'%s'}", xid,
+                      SM_OP_ACTION, rows[i].error));
         ok(h, COMMAND_TXN_CORRECT,
            format("{'xid':'%s','by':'ann','reason':'r','branch':'b',%s}", xid, rows[i].change));
-        report(h, xid, "b", SM_OP_ACTION, rows[i].has_failed, true);
+        report(h, xid, "b", SM_OP_ACTION, rows[i].error != NULL, true);
         asked(h, QUERY_TXN, format("{'xid':'%s'}", xid));
         assert_string_equal(sm_text(h, "status"), "COMMITTED");
         assert_string_equal(sm_text(h, "outcome"), rows[i].outcome);

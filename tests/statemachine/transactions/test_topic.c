@@ -136,6 +136,18 @@ static void a_repeated_message_stands_by_its_first_subscribers(void **state)
                      ASSENT_EXISTS);
 }
 
+static void another_topic_is_no_repetition(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':23,'draw':258,'cluster':5,'incarnation':1,'wallUs':1}");
+    ok(h, COMMAND_TOPIC_SUBSCRIBE, SUBSCRIBE("b", "p/1"));
+    a_repeated_message_stands_by_its_first_subscribers(state);
+    assert_int_equal(sm_run(h, COMMAND_MESSAGE_SUBMIT, TO("b")), ASSENT_EXISTS);
+    ok(h, COMMAND_TXN_CORRECT, "{'xid':'t','by':'ann','reason':'r','branch':'01-01','url':'http://q/'}");
+    ok(h, COMMAND_MESSAGE_SUBMIT, TO("a"));
+    assert_int_equal(sm_run(h, COMMAND_MESSAGE_SUBMIT, TO("b")), ASSENT_EXISTS);
+}
+
 static void copies_have_a_bound(void **state)
 {
     struct sm_harness *h = *state;
@@ -211,15 +223,11 @@ int main(void)
 {
 #define T(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
     static const struct CMUnitTest tests[] = {
-        T(every_change_counts_the_version),
-        T(what_cannot_be_changed_is_refused),
-        T(a_topic_has_so_many_subscribers_at_most),
-        T(a_step_becomes_a_branch_per_subscriber),
-        T(an_unknown_or_empty_topic_is_refused),
-        T(a_repeated_message_stands_by_its_first_subscribers),
-        T(copies_have_a_bound),
-        T(a_namespace_has_topics_of_its_own),
-        T(pages_follow_one_another),
+        T(every_change_counts_the_version),         T(what_cannot_be_changed_is_refused),
+        T(a_topic_has_so_many_subscribers_at_most), T(a_step_becomes_a_branch_per_subscriber),
+        T(an_unknown_or_empty_topic_is_refused),    T(a_repeated_message_stands_by_its_first_subscribers),
+        T(another_topic_is_no_repetition),          T(copies_have_a_bound),
+        T(a_namespace_has_topics_of_its_own),       T(pages_follow_one_another),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
