@@ -357,6 +357,20 @@ static void render(struct request *r, const struct codec_node *data)
     }
 }
 
+/* The client would take the end of another transaction for that of its workflow, and not run it. */
+static enum request_next check_workflow(struct request *r, const struct codec_node *data)
+{
+    struct dtm_call *call = r->door;
+    const struct assent_bytes stored = text_of(data, "name");
+    struct dtm_custom custom;
+    const bool is_named =
+        dtm_custom_decode(&custom, &call->txn, call->why) == ASSENT_OK && custom.name != NULL;
+    const bool is_other = !bytes_equal(text_of(data, "mode"), bytes_of("WORKFLOW")) ||
+                          (is_named && stored.size > 0 && !bytes_equal(stored, bytes_of(custom.name)));
+    dtm_custom_close(&custom);
+    return is_other ? dtm_refuse(r, "the gid belongs to another transaction or workflow") : REQUEST_RENDER;
+}
+
 /* A step succeeded. */
 static enum request_next succeeded(struct request *r, const struct codec_node *data)
 {
@@ -369,6 +383,7 @@ static enum request_next succeeded(struct request *r, const struct codec_node *d
     case DTM_ABORT:
         return abort_ended(r, data);
     case DTM_PREPARE_WORKFLOW:
+        return check_workflow(r, data);
     case DTM_QUERY:
     case DTM_ALL:
     case DTM_QUERY_KV:
@@ -385,19 +400,32 @@ static enum request_next succeeded(struct request *r, const struct codec_node *d
 
 /* ---- errors ---- */
 
-static enum request_next no_txn(struct request *r)
+static bool mentions(struct assent_bytes detail, const char *text)
+{
+    return detail.size > 0 && memmem(detail.base, detail.size, text, strlen(text)) != NULL;
+}
+
+static enum request_next refuse_branch(struct request *r)
 {
     struct dtm_call *call = r->door;
     struct assent_bytes gid = dtm_gid(call);
+    snprintf(call->why, sizeof call->why, "no trans with gid: %.*s status: prepared found FAILURE",
+             (int)gid.size, (const char *)gid.base);
+    return dtm_answer(r, DTM_FAILURE, call->why);
+}
+
+static enum request_next no_txn(struct request *r)
+{
+    struct dtm_call *call = r->door;
     switch (call->op) {
     case DTM_QUERY:
         return dtm_answer_json(r, json_pack("{s[]sn}", "branches", "transaction"));
     case DTM_ALL:
         return dtm_answer_json(r, json_pack("{sssn}", "next_position", "", "transactions"));
     case DTM_REGISTER_BRANCH:
-        snprintf(call->why, sizeof call->why, "no trans with gid: %.*s status: prepared found FAILURE",
-                 (int)gid.size, (const char *)gid.base);
-        return dtm_answer(r, DTM_FAILURE, call->why);
+        if (call->branch.type == DTM_WORKFLOW) /* another coordinator may commit it */
+            break;
+        return refuse_branch(r);
     case DTM_SUBMIT:
         /* Neither SUCCESS nor FAILURE: another coordinator may have it, or its retention may have ended. */
         if (call->txn.type == DTM_TCC || call->txn.type == DTM_XA)
@@ -415,7 +443,10 @@ static enum request_next decided(struct request *r, int code, struct assent_byte
     struct dtm_call *call = r->door;
     switch (call->op) {
     case DTM_REGISTER_BRANCH:
-        return no_txn(r);
+        /* After FAILURE, a run would compensate the steps of a workflow that another run commits. */
+        if (call->branch.type == DTM_WORKFLOW && !mentions(detail, "ROLLED_BACK"))
+            return dtm_answer_code(r, code, detail);
+        return refuse_branch(r);
     case DTM_RESET_NEXT_CRON_TIME:
         return dtm_answer(r, DTM_SUCCESS, NULL); /* there is nothing to bring forward */
     case DTM_FORCE_STOP:
@@ -434,7 +465,8 @@ static enum request_next failed(struct request *r, int code, struct assent_bytes
         return dtm_no_kv(r);
     bool subscribed = call->op == DTM_SUBSCRIBE && code == ASSENT_EXISTS;
     bool removed = (call->op == DTM_UNSUBSCRIBE || call->op == DTM_DELETE_TOPIC) && code == ASSENT_NOT_FOUND;
-    if (r->uncertain && (subscribed || removed)) /* by an earlier try of this request */
+    bool recorded = code == ASSENT_BRANCH_EXISTS && mentions(detail, SM_SAME_RESULT);
+    if (r->uncertain && (subscribed || removed || recorded)) /* by an earlier try of this request */
         return dtm_answer(r, DTM_SUCCESS, NULL);
     switch (code) {
     case ASSENT_TXN_NOT_FOUND:

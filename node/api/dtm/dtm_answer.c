@@ -36,7 +36,8 @@ enum request_next dtm_answer(struct request *r, enum dtm_outcome outcome, const 
         dtm_rpc_answer(r, NULL, outcomes[outcome].rpc_code, message);
         return REQUEST_ANSWERED;
     }
-    if (call->grpc) {
+    /* The Go client ignores the status of prepareWorkflow, and crashes on any JSON without a transaction. */
+    if (call->grpc || (call->op == DTM_PREPARE_WORKFLOW && outcome != DTM_SUCCESS)) {
         if (outcome == DTM_SUCCESS)
             dtm_grpc_answer(r, NULL);
         else

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/codec/bytes.h"
 #include "common/codec/mask.h"
 #include "common/codec/text.h"
 #include "node/base/json.h"
@@ -468,20 +469,17 @@ void dtm_commit(struct codec_writer *w, const struct dtm_defaults *d, const stru
     command_fields_end(&f);
 }
 
+static void put_reason(struct command_fields *f, uint32_t field, const char *reason)
+{
+    if (reason != NULL && *reason != 0)
+        command_field_text(f, field, text_cut(bytes_of(reason), 1024));
+}
+
 void dtm_rollback(struct codec_writer *w, const struct dtm_defaults *d, const struct dtm_txn *t)
 {
     struct command_fields f = dtm_write(w, d, COMMAND_TXN_ROLLBACK, false);
-    char reason[1025];
     command_field_text(&f, TXN_ROLLBACK_XID, gid_of(t));
-    if (t->rollback_reason != NULL) { /* shortened where a field ends: between two characters */
-        size_t size = strlen(t->rollback_reason), room = sizeof reason - 1;
-        size = size < room ? size : room;
-        while (size > 0 && ((uint8_t)t->rollback_reason[size] & 0xc0) == 0x80)
-            size--;
-        memcpy(reason, t->rollback_reason, size);
-        reason[size] = 0;
-        dtm_field_text(&f, TXN_ROLLBACK_REASON, reason);
-    }
+    put_reason(&f, TXN_ROLLBACK_REASON, t->rollback_reason);
     dtm_field_bool(&f, TXN_ROLLBACK_KEEP, true);
     command_fields_end(&f);
 }
@@ -497,8 +495,7 @@ int dtm_workflow_end(struct codec_writer *w, const struct dtm_defaults *d, const
     struct command_fields f = dtm_write(w, d, COMMAND_WORKFLOW_END, false);
     command_field_text(&f, WORKFLOW_END_XID, gid_of(t));
     dtm_field_text(&f, WORKFLOW_END_STATUS, succeed ? "SUCCEEDED" : "FAILED");
-    if (t->end_reason != NULL && strlen(t->end_reason) <= 1024)
-        dtm_field_text(&f, WORKFLOW_END_REASON, t->end_reason);
+    put_reason(&f, WORKFLOW_END_REASON, t->end_reason);
     dtm_field_text(&f, WORKFLOW_END_RESULT, t->end_result);
     dtm_field_bool(&f, WORKFLOW_END_KEEP, true);
     command_fields_end(&f);

@@ -51,6 +51,11 @@ static void a_leader_lost_under_way_costs_time_only(void **state)
 
 /* The first try of a call may have been applied before its leader was lost; the second one then
  * finds what it wanted, and that is no failure. */
+#define STEP(data)                                                                                           \
+    "{\"gid\":\"$\",\"trans_type\":\"workflow\",\"branch_id\":\"01\",\"op\":\"action\",\"status\":"          \
+    "\"succeed\","                                                                                           \
+    "\"data\":\"" data "\"}"
+
 static void what_an_earlier_try_may_have_done_is_a_success(void **state)
 {
     (void)state;
@@ -70,7 +75,19 @@ static void what_an_earlier_try_may_have_done_is_a_success(void **state)
          "submit",
          "{\"gid\":\"$\",\"trans_type\":\"workflow\",\"req_extra\":{\"status\":\"failed\"}}",
          200},
+        {{"prepareWorkflow", "registerBranch"},
+         {BARE("workflow"), STEP("a")},
+         "POST",
+         "registerBranch",
+         STEP("a"),
+         200},
         /* what cannot have come of it is still told */
+        {{"prepareWorkflow", "registerBranch"},
+         {BARE("workflow"), STEP("a")},
+         "POST",
+         "registerBranch",
+         STEP("b"),
+         500},
         {{"prepare", "abort"}, {BARE("tcc"), BARE("tcc")}, "POST", "submit", BARE("tcc"), 409},
         {{"prepare", "submit"}, {BARE("tcc"), BARE("tcc")}, "POST", "abort", BARE("tcc"), 409},
         {{"prepare", "submit"}, {BARE("tcc"), BARE("tcc")}, "POST", "forceStop", BARE("tcc"), 409},

@@ -94,10 +94,28 @@ static void workflows_record_their_steps(void **state)
     expect(post(2, "submit",
                 "{\"gid\":\"$\",\"trans_type\":\"workflow\",\"req_extra\":{\"status\":\"failed\"}}", "wf1"),
            "end again", 500, NULL);
-    expect(post(2, "registerBranch", branch, "wf1"), "a step too late", 409, "FAILURE");
+    expect(post(2, "registerBranch", branch, "wf1"), "a step too late", 500, "COMMITTED");
     expect(post(0, "prepareWorkflow", prepare, "wf1"), "and again", 200, "\"result\":\"b2s=\"");
     expect_statuses("wf1", "s/succeed");
-    expect(post(0, "registerBranch", branch, "wf2"), "a step of nothing", 409, "FAILURE");
+    expect(post(0, "registerBranch", branch, "wf2"), "a step of nothing", 500, "NotFound");
+
+    char failure[1400];
+    snprintf(failure, sizeof failure,
+             "{\"gid\":\"$\",\"trans_type\":\"workflow\",\"req_extra\":{\"status\":\"failed\",\"rollback_"
+             "reason\":\"sold out%01100d\"}}",
+             0);
+    expect(post(0, "prepareWorkflow", prepare, "wf3"), "one that fails", 200, NULL);
+    expect(post(0, "submit", failure, "wf3"), "a long reason", 200, "SUCCESS");
+    expect(post(0, "prepareWorkflow", prepare, "wf3"), "its replay", 200, "sold out000");
+    expect(post(0, "registerBranch", branch, "wf3"), "a step that is to be compensated", 409, "FAILURE");
+
+    expect(post(0, "submit", "{\"gid\":\"$\",\"trans_type\":\"saga\"}", "wf4"), "a saga", 200, "SUCCESS");
+    expect(post(0, "prepareWorkflow", prepare, "wf4"), "the gid of a saga", 500, "another transaction");
+    r = post(0, "prepareWorkflow",
+             "{\"gid\":\"$\",\"trans_type\":\"workflow\",\"custom_data\":\"{\\\"name\\\":\\\"refund\\\"}\"}",
+             "wf1");
+    assert_null(strchr(r.body, '{'));
+    expect(r, "the gid of another workflow", 500, "another transaction");
 }
 
 /* ---- JSON-RPC ---- */
