@@ -25,7 +25,7 @@ static void check_restored_keys(struct seal_watch *w)
 static void read_file(uv_work_t *work)
 {
     struct seal_watch *w = work->data;
-    w->good = seal_reload(w->node->seal, w->err, sizeof w->err);
+    w->good = seal_reload(w->node->seal, w->missing_key != 0, w->err, sizeof w->err);
 }
 
 static void start(struct seal_watch *w);

@@ -134,11 +134,31 @@ bool seal_open(struct seal **out, const char *path, char *err, size_t err_size)
     return true;
 }
 
-bool seal_reload(struct seal *seal, char *err, size_t err_size)
+/* 0: none. */
+static uint32_t find_changed_key(const struct keys *loaded, const struct keys *keys)
+{
+    for (const struct key *key = keys->key; key < keys->key + keys->n; key++) {
+        const struct key *before = key_find(loaded, key->number);
+        if (before != NULL && memcmp(&before->siv, &key->siv, sizeof key->siv) != 0)
+            return key->number;
+    }
+    return 0;
+}
+
+bool seal_reload(struct seal *seal, bool may_replace, char *err, size_t err_size)
 {
     struct keys *keys = keys_read(seal->path, err, err_size);
     if (keys == NULL)
         return false;
+    const uint32_t changed = may_replace ? 0 : find_changed_key(atomic_load(&seal->keys), keys);
+    if (changed != 0) {
+        snprintf(err, err_size,
+                 "--seal-key-file %.200s: key %u has changed, and its values could not be decrypted: put the "
+                 "former file back before the node restarts",
+                 seal->path, changed);
+        keys_free(keys);
+        return false;
+    }
     keys->older = atomic_load(&seal->keys);
     atomic_store(&seal->keys, keys);
     return true;
@@ -246,6 +266,20 @@ void seal_read_place(struct assent_bytes text, uint8_t place[SEAL_PLACE_BYTES])
         base64_decode_update(&ctx, &size, decoded, ENCODED, (const char *)text.base + head) &&
         size >= SEAL_PLACE_BYTES)
         memcpy(place, decoded, SEAL_PLACE_BYTES);
+}
+
+uint32_t seal_find_missing_key(const struct seal *seal, struct assent_bytes bytes)
+{
+    const uint8_t *end = bytes.base + bytes.size;
+    for (const uint8_t *at = bytes.base; (at = memmem(at, (size_t)(end - at), SEAL_MARK, MARK_SIZE)) != NULL;
+         at++) {
+        uint32_t number = 0;
+        bool bound;
+        if (head_read((struct assent_bytes){at, (size_t)(end - at)}, &number, &bound) > 0 &&
+            (seal == NULL || key_find(atomic_load(&seal->keys), number) == NULL))
+            return number;
+    }
+    return 0;
 }
 
 enum seal_answer seal_untext(const struct seal *seal, struct assent_bytes ns, struct assent_bytes text,

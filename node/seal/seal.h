@@ -37,8 +37,9 @@ struct seal;
 /* Read a file of keys: lines "<number> <128 hex digits>", empty ones, and such that begin with '#'.  The key
  * with the largest number seals, all open.  False: a sentence in `err`. */
 bool seal_open(struct seal **out, const char *path, char *err, size_t err_size);
-/* Read it again; one thread at a time.  False: a sentence in `err`, and the old keys stay. */
-bool seal_reload(struct seal *seal, char *err, size_t err_size);
+/* Read it again; one thread at a time.  Only with `may_replace` can a number get another key.  False: a
+ * sentence in `err`, and the old keys stay. */
+bool seal_reload(struct seal *seal, bool may_replace, char *err, size_t err_size);
 void seal_close(struct seal *seal); /* NULL: nothing */
 /* How many keys there are, and the number of the one that seals. */
 uint32_t seal_keys(const struct seal *seal, uint32_t *newest);
@@ -60,6 +61,9 @@ size_t seal_text(const struct seal *seal, struct seal_form form, struct assent_b
 
 /* Copies the place of a sealed text, and leaves `place` unchanged for any other text. */
 void seal_read_place(struct assent_bytes text, uint8_t place[SEAL_PLACE_BYTES]);
+
+/* The number of a key that a sealed text within `bytes` needs, and `seal` lacks; 0: none.  `seal` may be NULL. */
+uint32_t seal_find_missing_key(const struct seal *seal, struct assent_bytes bytes);
 
 enum seal_answer {
     SEAL_IS_NONE, /* not a sealed text */

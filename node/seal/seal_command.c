@@ -13,6 +13,8 @@
 #include "common/codec/command.h"
 #include "common/codec/text.h"
 
+#define LEVEL_SHARED_PLACES 23
+
 static const struct assent_bytes none = {NULL, 0};
 
 static struct assent_bytes cstr_bytes(const char *text)
@@ -28,7 +30,8 @@ static bool open_one(const struct seal *seal, struct assent_bytes ns, struct cod
 struct sealing {
     const struct seal *seal;
     struct seal_form form;
-    bool reseals; /* the secrets are sealed already, in another form */
+    bool reseals;       /* the secrets are sealed already, in another form */
+    bool shares_places; /* see seal_objects() */
     struct assent_bytes ns;
     struct codec_arena arena;
     struct sha256_ctx subject; /* of the place: what the command is about */
@@ -139,14 +142,27 @@ bool seal_covers_command(uint32_t type)
 static int seal_fields(struct sealing *s, const struct field *fields, const struct codec_node *list,
                        struct assent_bytes branch);
 
-/* Branches or steps: by their names, or as those without one are called. */
+static bool has_statements(const struct field *fields, const struct codec_node *object)
+{
+    for (uint32_t i = 0; fields[i].name != NULL; i++)
+        if (strcmp(fields[i].name, "statements") == 0)
+            return codec_size(codec_at(object, i)) > 0;
+    return false;
+}
+
+/* Branches or steps: by their names, or as those without one are called.  Branches with statements share a place,
+ * because the state machine merges those whose payloads are equal. */
 static int seal_objects(struct sealing *s, const struct field *fields, const struct codec_node *list)
 {
     for (uint32_t i = 0; i < codec_size(list); i++) {
         char number[16];
         struct assent_bytes branch = codec_as_bytes(codec_at(codec_at(list, i), 0));
         snprintf(number, sizeof(number), "%02u", i + 1);
-        int rv = seal_fields(s, fields, codec_at(list, i), branch.size > 0 ? branch : cstr_bytes(number));
+        if (branch.size == 0)
+            branch = cstr_bytes(number);
+        if (s->shares_places && has_statements(fields, codec_at(list, i)))
+            branch = none;
+        int rv = seal_fields(s, fields, codec_at(list, i), branch);
         if (rv != ASSENT_OK)
             return rv;
     }
@@ -257,6 +273,15 @@ bool seal_has_mark(struct assent_bytes bytes)
            memmem(bytes.base, bytes.size, SEAL_MARK, sizeof SEAL_MARK - 1) != NULL;
 }
 
+/* These commands store what an operator has read and edited. */
+static bool has_placeholder(struct assent_bytes bytes)
+{
+    static const char member[] = "\"sealedWithKey\":";
+    const uint32_t type = command_type(bytes);
+    return (type == COMMAND_BUSINESS_PUT || type == COMMAND_TXN_CORRECT) &&
+           memmem(bytes.base, bytes.size, member, sizeof member - 1) != NULL;
+}
+
 int seal_command(const struct seal *seal, uint32_t level, struct assent_bytes *bytes, void **memory,
                  char *why, size_t why_size)
 {
@@ -265,10 +290,18 @@ int seal_command(const struct seal *seal, uint32_t level, struct assent_bytes *b
         snprintf(why, why_size, "a text in the request looks like one that a node has sealed");
         return ASSENT_INVALID;
     }
+    if (has_placeholder(*bytes)) {
+        snprintf(why, why_size,
+                 "sealedWithKey stands for a value that could not be decrypted: give the value");
+        return ASSENT_INVALID;
+    }
     if (seal == NULL)
         return ASSENT_OK;
-    struct sealing s = {
-        .seal = seal, .form.bound = level >= LEVEL_SEALED_BOUND, .why = why, .why_size = why_size};
+    struct sealing s = {.seal = seal,
+                        .form.bound = level >= LEVEL_SEALED_BOUND,
+                        .shares_places = level >= LEVEL_SHARED_PLACES,
+                        .why = why,
+                        .why_size = why_size};
     return seal_encoded(&s, bytes, memory);
 }
 

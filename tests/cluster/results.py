@@ -230,6 +230,7 @@ def dtm_callers_get_the_reason_as_dtm_gives_it(w):
 
 def results_are_encrypted_and_survive_a_new_key(w):
     def load_keys(*numbers):
+        loads = w.log().count("seal_keys_read")
         w.write_keys(*numbers)
         until(lambda: w.log().count("seal_keys_read") > loads, "the node has read the keys")
 
@@ -239,16 +240,18 @@ def results_are_encrypted_and_survive_a_new_key(w):
     equal(stored("pay-4711"), not w.sealed)
     if not w.sealed:
         return
-    loads = w.log().count("seal_keys_read")
     load_keys(1, 2)
     w.saga("rotated", w.step("charge", "/pay", keepResult=True), w.step("ship", "/later", acknowledgeMs=600000))
     until(lambda: w.api("GET", "/transaction/status/rotated")["results"], "the result is stored")
     equal(w.api("GET", "/transaction/status/async")["results"], {"charge": PAYMENT})
     counts = json.loads(w.ctl("--json", "key", "status"))
     assert {"key": 2, "texts": 1} in counts, counts
-    loads = w.log().count("seal_keys_read")
     load_keys(1)
-    equal(w.api("GET", "/transaction/status/rotated")["results"], {"charge": {"sealedWithKey": 2}})
+    status, response = w.request("GET", "/api/v1/transaction/status/rotated", None, None)
+    assert status == 504 and "lacks key 2" in str(response), response
+    status, response = w.request("PUT", "/api/v1/business/copy", {"mode": "SAGA", "steps": [
+        w.step("charge", "/pay", payload={"sealedWithKey": 2})]}, None)
+    assert status == 400 and "sealedWithKey" in str(response), response
     w.api("POST", "/transaction/rollback", {"xid": "rotated"})
     until(lambda: "key 2" in w.api("GET", "/transaction/rotated")["lastError"], "the refund waits for its key")
     load_keys(1, 2)

@@ -237,6 +237,11 @@ static void no_file_holds_what_was_sealed(void **state)
     assert_non_null(strstr(said, "cut off"));
 
     /* nodes that lack a key say so, and the call waits for it */
+    assert_int_equal(submit(0, "/transaction/workflow/prepare", json_pack("{ss}", "xid", "flow"), error),
+                     200);
+    json_t *step = json_pack("{ssssssssss}", "xid", "flow", "branch", "01", "op", "action", "status",
+                             "SUCCEEDED", "data", SECRET);
+    assert_int_equal(submit(0, "/transaction/workflow/step", step, error), 200);
     answer_with(503);
     assert_int_equal(submit(0, "/transaction/saga", saga("w", port, SECRET), error), 200);
     shows("w", "HTTP 503");
@@ -250,6 +255,8 @@ static void no_file_holds_what_was_sealed(void **state)
     answer_with(200);
     shows("w", "key 2, which it is sealed with, is not on this node");
     shows("w", "\"sealedWithKey\":2");
+    assert_int_equal(submit(0, "/transaction/workflow/prepare", json_pack("{ss}", "xid", "flow"), error),
+                     504);
     assert_int_equal(rename(old_keys, key_file), 0);
     shows("w", "\"COMMITTED\"");
     shows("w", SECRET);

@@ -101,7 +101,12 @@ static void check_node(struct check *c, json_int_t id, json_t *wanted, json_int_
     json_object_foreach(
         encryption, name,
         fingerprint) if (!has_same_member(encryption, json_object_get(node, "encryption"), name))
-        ADD(c->problems, "node %lld of the target lacks the source's encryption key %s", id, name);
+        ADD(c->problems,
+            json_object_get(json_object_get(node, "encryption"), name) == NULL
+                ? "node %lld of the target lacks the source's encryption key %s"
+                : "node %lld of the target has its own encryption key %s: do not replace it while it is in "
+                  "use",
+            id, name);
     json_object_foreach(signing, name,
                         fingerprint) if (is_needed(c, name) &&
                                          !has_same_member(signing, json_object_get(node, "signing"), name))

@@ -144,6 +144,11 @@ static void answer_result(struct request *r, struct assent_bytes bytes)
         answer_error(r, result.code, result.detail);
         return;
     }
+    const int status = request_check_result(r, bytes);
+    if (status != ASSENT_OK) {
+        answer_error(r, status, bytes_of(r->tools.why));
+        return;
+    }
     if (r->face == NULL && request_look_on(r, result.data)) {
         request_move(r, REQUEST_START);
         start(r);

@@ -1,10 +1,12 @@
 /* Authorization of commands and queries, and what their results may show. */
 #include "node/api/request/request_access.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "node/api/request/request.h"
 #include "node/replica/context.h"
+#include "node/seal/seal_command.h"
 #include "node/security/access/access.h"
 #include "statemachine/quota.h"
 
@@ -41,7 +43,14 @@ struct request_reader request_make_reader(const struct node *node, const struct 
 {
     struct request_reader reader = {.keys = NULL};
     struct assent_bytes ns;
-    if (node->seal == NULL || !principal_sees_sealed(p, bytes, query))
+    const uint32_t type = command_type(bytes);
+    const bool acts = query ? type == QUERY_TXN_STATUS
+                            : type == COMMAND_WORKFLOW_PREPARE || type == COMMAND_SAGA_SUBMIT ||
+                                  type == COMMAND_BUSINESS_EXECUTE || type == COMMAND_TXN_COMMIT;
+    if ((node->seal == NULL && !acts) || !principal_sees_sealed(p, bytes, query))
+        return reader;
+    reader.acts = acts;
+    if (node->seal == NULL)
         return reader;
     (void)command_needs(bytes, query, &ns);
     if (ns.size > NAMESPACE_BYTES_MAX)
@@ -50,4 +59,15 @@ struct request_reader request_make_reader(const struct node *node, const struct 
         memcpy(reader.ns, ns.base, ns.size);
     reader.keys = node->seal;
     return reader;
+}
+
+int request_check_keys(const struct request_reader *reader, struct assent_bytes result, char *why,
+                       size_t why_size)
+{
+    const uint32_t key =
+        reader->acts && seal_has_mark(result) ? seal_find_missing_key(reader->keys, result) : 0;
+    if (key == 0)
+        return ASSENT_OK;
+    snprintf(why, why_size, "this node cannot decrypt the response: it lacks key %u (seal-key-file)", key);
+    return ASSENT_UNKNOWN_OUTCOME;
 }

@@ -27,9 +27,14 @@ struct assent_bytes request_find_key_namespace(const struct principal *p);
 /* What decrypts the result of a command or query for its caller. */
 struct request_reader {
     const struct seal *keys; /* NULL: there are none, or not for this caller */
+    bool acts;               /* a program acts on the values, so it must not get a placeholder */
     char ns[NAMESPACE_BYTES_MAX + 1];
 };
 struct request_reader request_make_reader(const struct node *node, const struct principal *p,
                                           struct assent_bytes bytes, bool query);
+/* UNKNOWN_OUTCOME, with a sentence in `why`, if the reader acts on a value of `result` whose key this node
+ * lacks.  The command has run, and another node can give its result. */
+int request_check_keys(const struct request_reader *reader, struct assent_bytes result, char *why,
+                       size_t why_size);
 
 #endif /* NODE_REQUEST_ACCESS_H */

@@ -16,6 +16,8 @@ bool request_reseal(struct request *r);
 /* Decrypt the secret fields of the result, if the caller may read them. */
 void request_open_result(const struct request *r, struct assent_bytes bytes, struct codec_arena *arena,
                          const struct codec_node *data);
+/* As request_check_keys(); the sentence is in `r->tools.why`. */
+int request_check_result(struct request *r, struct assent_bytes bytes);
 
 /* ---- request_page.c ---- */
 

@@ -101,6 +101,12 @@ static void put_result(struct rpc_connection *c, uint64_t id, uint64_t index, ui
         put_failed(c, id, ASSENT_TOO_LARGE, "the response exceeds a frame; ask for fewer rows");
         return;
     }
+    char why[128];
+    const int status = request_check_keys(reader, result, why, sizeof why);
+    if (status != ASSENT_OK) {
+        put_failed(c, id, status, why);
+        return;
+    }
     struct codec_writer *w = writer(c);
     if (w == NULL)
         return;

@@ -15,9 +15,9 @@
 #include "common/codec/bytes.h"
 #include "common/codec/text.h"
 #include "node/archive/decisions.h"
+#include "node/executor/format/executor_form.h"
 #include "node/leader/resources/prepared_row.h"
 #include "node/replica/context.h"
-#include "node/seal/seal.h"
 
 #define BRANCHES_MAX  200u
 #define SCAN_ROWS_MAX 10000u
@@ -178,15 +178,13 @@ static void inspect_branch(struct resource_call *call, struct sm_work *work)
     f->unreadable = database && !(sm_resource(call->node->sm, resource, &registered) &&
                                   !sm_resource_is_database(&registered));
     uint8_t *payload = database ? malloc(work->payload.size + 1) : NULL;
-    size_t size = 0;
-    uint32_t key;
     if (payload == NULL)
         return;
     struct assent_bytes ns;
     (void)sm_work_xid(work, &ns);
-    if (seal_untext(call->node->seal, ns, work->payload, payload, &size, &key) != SEAL_IS_NONE)
-        work->payload = (struct assent_bytes){payload, size};
-    call->request = databases_inspect(call->node->databases, work, REQUEST_MS, on_inspected, call);
+    /* The payload may say where the evidence is. */
+    if (call_unseal(call->node->seal, ns, &work->payload, payload, f->detail, sizeof f->detail))
+        call->request = databases_inspect(call->node->databases, work, REQUEST_MS, on_inspected, call);
     free(payload);
 }
 

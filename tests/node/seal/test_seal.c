@@ -93,20 +93,27 @@ static void the_newest_key_seals_and_all_open(void **state)
                                  seal_text(seal, unbound, shop, place, bytes_of(SECRET), sealed)};
     assert_memory_equal(sealed, SEAL_MARK "7:", sizeof SEAL_MARK + 1);
     write_file("2 " KEY_ONE "\n");
-    assert_true(seal_reload(seal, err, sizeof err));
+    assert_true(seal_reload(seal, false, err, sizeof err));
     assert_int_equal(seal_untext(seal, shop, first, plain, &size, &key), SEAL_NO_KEY);
     assert_int_equal(key, 7);
     assert_int_equal(seal_untext(NULL, shop, first, plain, &size, &key), SEAL_NO_KEY);
     write_file("2 " KEY_ONE "\n7 " KEY_TWO "\n8 " KEY_ONE);
-    assert_true(seal_reload(seal, err, sizeof err));
+    assert_true(seal_reload(seal, false, err, sizeof err));
     struct assent_bytes second = {(uint8_t *)again,
                                   seal_text(seal, unbound, shop, place, bytes_of(SECRET), again)};
     assert_memory_equal(again, SEAL_MARK "8:", sizeof SEAL_MARK + 1);
     assert_int_equal(seal_untext(seal, shop, first, plain, &size, &key), SEAL_OPENED);
     assert_memory_equal(plain, SECRET, size);
     assert_int_equal(seal_untext(seal, shop, second, plain, &size, &key), SEAL_OPENED);
+    assert_int_equal(seal_find_missing_key(seal, second), 0);
+    assert_int_equal(seal_find_missing_key(NULL, second), 8);
+    write_file("2 " KEY_ONE "\n7 " KEY_ONE "\n8 " KEY_ONE);
+    assert_false(seal_reload(seal, false, err, sizeof err));
+    assert_non_null(strstr(err, "key 7 has changed"));
+    assert_int_equal(seal_untext(seal, shop, first, plain, &size, &key), SEAL_OPENED);
+    assert_true(seal_reload(seal, true, err, sizeof err));
     write_file("nonsense");
-    assert_false(seal_reload(seal, err, sizeof err));
+    assert_false(seal_reload(seal, false, err, sizeof err));
     assert_int_equal(seal_keys(seal, &newest), 3);
     seal_close(seal);
 }
