@@ -2,7 +2,8 @@
 # files of the library are compiled in, with a scripted cluster in place of coordinator.c.
 if(TARGET assent_xa_pq AND TARGET assent_xa_mariadb)
     set(xa ${CMAKE_SOURCE_DIR}/client/xa)
-    assent_test(test_xa test_xa.c xa_misuse.c xa_cluster.c ${xa}/xa.c ${xa}/postgresql.c ${xa}/mariadb.c
+    assent_test(test_xa test_xa.c xa_faults.c xa_misuse.c xa_fixture.c xa_cluster.c
+        ${xa}/xa.c ${xa}/postgresql.c ${xa}/mariadb.c
         LIBS guard_server assent_guard_pq assent_guard_mariadb assent_codec assent_pure LABEL database)
     target_link_options(test_xa PRIVATE -Wl,--wrap=PQsendQuery -Wl,--wrap=mysql_send_query)
     set_tests_properties(test_xa PROPERTIES SKIP_RETURN_CODE 77)

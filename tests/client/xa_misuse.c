@@ -1,17 +1,8 @@
 /* Programs that break a rule of libassent-xa, or leave a connection in an unusual state. */
-#include "xa_misuse.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
 
-#include <cmocka.h>
-
-#include "own_my.h"
-#include "own_pq.h"
 #include "xa_cluster.h"
+#include "xa_fixture.h"
 
 /* The second round has the shortcuts for a connection whose last transaction wrote. */
 static void a_transaction_that_the_program_has_ended_is_reported(void **state)
