@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "assent/guard.h"
+#include "client/guard/encoding.h"
 #include "common/guard_sql.h"
 
 /* SQLSTATEs by longest prefix first; lost connections come before these. */
@@ -76,18 +77,61 @@ static int run(PGconn *conn, const char *sql, int n, const char *const *values, 
     return rc;
 }
 
+/* Switch the connection to UTF-8 for the ids in `values`.  They keep the connection's encoding if an earlier
+ * release has stored a row in that way, if they are not UTF-8, or if the database lacks a character. */
+static int choose_encoding(PGconn *conn, const char *table, const char *columns, const char *const *values,
+                           struct assent_guard_result *result)
+{
+    char sql[512];
+    struct assent_guard_result trial = *result;
+    snprintf(sql, sizeof sql,
+             "select set_config('client_encoding', 'UTF8', true) "
+             "where convert_from(convert_to($1::text || $2::text, pg_client_encoding()), 'UTF8') <> '' "
+             "and not exists (select from %s where (%s) = ($1::text, $2::text))",
+             table, columns);
+    int rc = run(conn, "savepoint assent_encoding", 0, NULL, NULL, &trial);
+    if (rc == ASSENT_OK && (rc = run(conn, sql, 2, values, NULL, &trial)) == ASSENT_MALFORMED)
+        rc = run(conn, "rollback to assent_encoding", 0, NULL, NULL, &trial);
+    if (rc == ASSENT_OK)
+        return run(conn, "release assent_encoding", 0, NULL, NULL, result);
+    *result = trial;
+    return rc;
+}
+
+#define BARRIER_IDS "gid, branch_id"
+#define BRANCH_IDS  "xid, branch"
+
+/* Run a statement whose first two values are the ids in `columns` of `table`. */
+static int run_keyed(PGconn *conn, const char *table, const char *columns, const char *sql, int n,
+                     const char *const *values, PGresult **answer, struct assent_guard_result *result)
+{
+    if (!encoding_alters_text(conn, values[0]) && !encoding_alters_text(conn, values[1]))
+        return run(conn, sql, n, values, answer, result);
+    const char *encoding = pg_encoding_to_char(PQclientEncoding(conn));
+    int rc = choose_encoding(conn, table, columns, values, result);
+    if (rc == ASSENT_OK)
+        rc = run(conn, sql, n, values, answer, result);
+    if (rc == ASSENT_OK) /* an error restores it too */
+        rc = run(conn, "select set_config('client_encoding', $1, true)", 1, &encoding, NULL, result);
+    if (rc != ASSENT_OK) {
+        PQclear(*answer);
+        *answer = NULL;
+    }
+    return rc;
+}
+
 static int pq_insert(void *db, const struct assent_guard_barrier *row, bool *inserted,
                      struct assent_guard_result *result)
 {
     char sql[512];
-    const char *values[] = {row->trans_type, row->gid, row->branch, row->op, row->barrier_id, row->reason};
+    const char *values[] = {row->gid, row->branch, row->trans_type, row->op, row->barrier_id, row->reason};
     PGresult *answer = NULL;
     snprintf(sql, sizeof sql,
-             "insert into %s (trans_type, gid, branch_id, op, barrier_id, reason) "
+             "insert into %s (gid, branch_id, trans_type, op, barrier_id, reason) "
              "values ($1, $2, $3, $4, $5, $6) on conflict (gid, branch_id, op, barrier_id) do nothing "
              "returning 1" GUARD_SQL_DURABLE,
              row->table);
-    int rc = run(db, sql, 6, values, &answer, result);
+    int rc = run_keyed(db, row->table, BARRIER_IDS, sql, 6, values, &answer, result);
     if (rc == ASSENT_OK)
         *inserted = strcmp(PQcmdTuples(answer), "1") == 0;
     PQclear(answer);
@@ -114,7 +158,7 @@ static int pq_reason(void *db, const struct assent_guard_barrier *row,
              "select reason, (select relkind = 'r' from pg_catalog.pg_class where oid = to_regclass($5)) "
              "and not exists (select from only %s" BARRIER_KEY ") from %s" BARRIER_KEY,
              row->table, row->table);
-    int rc = run(db, sql, 5, values, &answer, result);
+    int rc = run_keyed(db, row->table, BARRIER_IDS, sql, 5, values, &answer, result);
     if (rc != ASSENT_OK)
         return rc;
     if (PQntuples(answer) > 0 && strcmp(PQgetvalue(answer, 0, 1), "t") == 0)
@@ -148,7 +192,7 @@ static int pq_put(void *db, const struct assent_guard_call *call, enum assent_gu
     snprintf(state_text, sizeof state_text, "%d", (int)state);
     snprintf(token, sizeof token, "%" PRIu64, call->token);
     snprintf(sql, sizeof sql, GUARD_SQL_POSTGRESQL_PUT("%s"), branch_table(call));
-    int rc = run(db, sql, 4, values, &answer, result);
+    int rc = run_keyed(db, branch_table(call), BRANCH_IDS, sql, 4, values, &answer, result);
     if (rc != ASSENT_OK)
         return rc;
     if (PQntuples(answer) != 1) {
@@ -168,7 +212,7 @@ static int pq_lock(void *db, const struct assent_guard_call *call, struct assent
     const char *values[] = {call->gid, call->branch};
     PGresult *answer = NULL;
     snprintf(sql, sizeof sql, GUARD_SQL_POSTGRESQL_LOCK("%s"), branch_table(call));
-    int rc = run(db, sql, 2, values, &answer, result);
+    int rc = run_keyed(db, branch_table(call), BRANCH_IDS, sql, 2, values, &answer, result);
     if (rc != ASSENT_OK)
         return rc;
     row->found = PQntuples(answer) == 1;
@@ -187,7 +231,7 @@ static int pq_set(void *db, const struct assent_guard_call *call, enum assent_gu
     snprintf(token, sizeof token, "%" PRIu64, new_token);
     snprintf(sql, sizeof sql, GUARD_SQL_POSTGRESQL_SET("%s"), branch_table(call));
     PGresult *answer = NULL;
-    int rc = run(db, sql, 4, values, &answer, result);
+    int rc = run_keyed(db, branch_table(call), BRANCH_IDS, sql, 4, values, &answer, result);
     if (rc == ASSENT_OK && strcmp(PQcmdTuples(answer), "0") == 0) {
         snprintf(result->detail, sizeof result->detail, GUARD_SQL_NO_ROW, branch_table(call));
         rc = ASSENT_CORRUPT;

@@ -16,6 +16,8 @@
 #include "assent/guard.h"
 #include "common/codec/prepared.h"
 
+#define XA_GIVEN_UP "the branch has been given up by the cluster"
+
 enum xa_vote {
     XA_WROTE,
     XA_READ, /* it wrote nothing; end it with act(READ) */

@@ -181,7 +181,7 @@ static int row_result(struct xa_branch *b)
     int rc = assent_guard_mariadb_error(b->conn, &b->said);
     b->kept.table = false;
     if (rc == ASSENT_EXISTS)
-        return refused(b, ASSENT_TXN_DECIDED, "the branch has been given up by the cluster");
+        return refused(b, ASSENT_TXN_DECIDED, XA_GIVEN_UP);
     return rc == ASSENT_NOT_FOUND && !b->table_required ? ASSENT_BUSY : rc; /* the next one looks again */
 }
 
@@ -197,7 +197,7 @@ static int mariadb_ready(struct xa_branch *b, enum xa_act next)
         int rc = assent_guard_mariadb_branch(b->conn, &b->call, &b->said);
         b->guarded = rc == ASSENT_OK;
         if (b->guarded && b->said.verdict != ASSENT_GUARD_RUN)
-            return refused(b, ASSENT_TXN_DECIDED, "the branch has been given up by the cluster");
+            return refused(b, ASSENT_TXN_DECIDED, XA_GIVEN_UP);
         if (rc != ASSENT_OK && (rc != ASSENT_NOT_FOUND || b->table_required))
             return rc;
     }

@@ -18,6 +18,7 @@
 #include <time.h>
 
 #include "assent/xa.h"
+#include "client/guard/encoding.h"
 #include "client/xa/coordinator.h"
 #include "client/xa/driver.h"
 #include "common/guard_sql.h"
@@ -136,6 +137,7 @@ static int pq_vote(struct xa_branch *b, enum xa_vote *vote)
     if (PQtransactionStatus(b->conn) == PQTRANS_IDLE)
         return refused(b, ASSENT_INVALID, ENDED_EARLY);
     *vote = XA_WROTE;
+    b->kept.table &= !encoding_alters_text(b->conn, b->call.branch); /* see pq_ready() */
     bool known = b->kept.table && b->call.table[0] != '\0' && PQtransactionStatus(b->conn) == PQTRANS_INTRANS;
     uint64_t number = known ? number_ask(b) : 0;
     if (number == 0)
@@ -200,8 +202,13 @@ static int pq_ready(struct xa_branch *b, enum xa_act next)
     if (next == XA_ACT_PREPARE && !b->guarded && b->table_required)
         return refused(b, ASSENT_NOT_FOUND,
                        "the table of guard rows does not exist, or the role may not write to it");
-    b->late = b->guarded;
-    return ASSENT_OK;
+    b->late = b->guarded && !encoding_alters_text(b->conn, b->call.branch);
+    if (b->late || !b->guarded)
+        return ASSENT_OK;
+    const int rc = assent_guard_pq_branch(b->conn, &b->call, &b->said);
+    return rc == ASSENT_OK && b->said.verdict != ASSENT_GUARD_RUN
+               ? refused(b, ASSENT_TXN_DECIDED, XA_GIVEN_UP)
+               : rc;
 }
 
 static bool writes_row(const struct xa_branch *b, enum xa_act act)
@@ -233,7 +240,7 @@ static int row_failed(struct xa_branch *b, int rc)
     if (strcmp(b->said.sqlstate, "22P02") == 0) /* not a number */
         return refused(b, ASSENT_INVALID, ENDED_EARLY);
     if (rc == ASSENT_EXISTS)
-        return refused(b, ASSENT_TXN_DECIDED, "the branch has been given up by the cluster");
+        return refused(b, ASSENT_TXN_DECIDED, XA_GIVEN_UP);
     return (rc == ASSENT_NOT_FOUND || rc == ASSENT_FOREIGN) && !b->table_required ? ASSENT_BUSY : rc;
 }
 

@@ -154,6 +154,57 @@ static void an_unread_result_does_not_hide_the_transaction(void **state)
     PQfinish(conn);
 }
 
+static enum assent_guard_verdict deliver_call(PGconn *conn, bool is_barrier, const char *id, const char *op)
+{
+    struct assent_guard_call call;
+    struct assent_guard_result result;
+    assert_int_equal(assent_guard_call_init(&call, "tcc", id, id, op), ASSENT_OK);
+    exec_pq(conn, "begin");
+    const int encoding = PQclientEncoding(conn);
+    if ((is_barrier ? enter_pq(conn, &call, &result) : branch_pq(conn, &call, &result)) != ASSENT_OK)
+        fail_msg("%s", result.detail);
+    assert_string_equal(result.detail, "");
+    assert_int_equal(PQclientEncoding(conn), encoding);
+    exec_pq(conn, "commit");
+    assert_int_equal(PQclientEncoding(conn), encoding);
+    return result.verdict;
+}
+
+static void ids_do_not_depend_on_the_encoding_of_the_connection(void **state)
+{
+    static const struct {
+        const char *utf8, *latin1; /* what the two connections deliver */
+    } rows[] = {{"new-\xc3\xa9", "new-\xc3\xa9"},
+                {"old-\xc3\x83\xc2\xa9", "old-\xc3\xa9"}, /* the key of an earlier release */
+                {"own-\xc3\xa9", "own-\xe9"}};
+    static const char *const databases[] = {"postgres", "latin1"};
+    struct assent_guard_result result;
+    PGconn *first = connect_pq();
+    (void)state;
+    exec_pq(first, "create database latin1 template template0 encoding 'LATIN1' locale 'C'");
+    for (int i = 0; i < 4; i++) {
+        PGconn *conn[2];
+        for (int k = 0; k < 2; k++) {
+            conn[k] =
+                PQsetdbLogin(PQhost(first), NULL, PQoptions(first), NULL, databases[i / 2], "guard", NULL);
+            assert_int_equal(PQsetClientEncoding(conn[k], k == 0 ? "UTF8" : "LATIN1"), 0);
+        }
+        assert_int_equal(create_pq(conn[0], NULL, NULL, &result), ASSENT_OK);
+        for (size_t k = 0; k < sizeof rows / sizeof rows[0]; k++) {
+            assert_int_equal(deliver_call(conn[0], i % 2, rows[k].utf8, "try"), ASSENT_GUARD_RUN);
+            assert_int_equal(deliver_call(conn[1], i % 2, rows[k].latin1, "try"), ASSENT_GUARD_DUPLICATE);
+            assert_int_equal(deliver_call(conn[1], i % 2, rows[k].latin1, "cancel"), ASSENT_GUARD_RUN);
+            assert_int_equal(deliver_call(conn[0], i % 2, rows[k].utf8, "cancel"), ASSENT_GUARD_DUPLICATE);
+        }
+        /* LATIN1 lacks the euro sign. */
+        assert_int_equal(deliver_call(conn[1], i % 2, "\xe2\x82\xac", "cancel"), ASSENT_GUARD_EMPTY);
+        assert_int_equal(deliver_call(conn[1], i % 2, "\xe2\x82\xac", "try"), ASSENT_GUARD_LATE);
+        PQfinish(conn[0]);
+        PQfinish(conn[1]);
+    }
+    PQfinish(first);
+}
+
 int main(void)
 {
     const struct guard_sql pq = {
@@ -178,7 +229,8 @@ int main(void)
                                        cmocka_unit_test(a_failed_transaction_is_not_entered),
                                        cmocka_unit_test(an_unread_result_does_not_hide_the_transaction),
                                        cmocka_unit_test(a_table_that_diverts_its_rows_is_refused),
-                                       cmocka_unit_test(the_commit_is_not_asynchronous)};
+                                       cmocka_unit_test(the_commit_is_not_asynchronous),
+                                       cmocka_unit_test(ids_do_not_depend_on_the_encoding_of_the_connection)};
     guard_server_start(&server, GUARD_SERVER_POSTGRESQL);
     int failures = guard_sql_run(&pq);
     failures += cmocka_run_group_tests(tests, NULL, NULL);

@@ -129,6 +129,30 @@ static void a_named_table_of_guard_rows_must_exist(void **state)
     assert_free();
 }
 
+static void guard_rows_do_not_depend_on_the_encoding_of_the_connection(void **state)
+{
+    (void)state;
+    assert_int_equal(PQsetClientEncoding(pg, "LATIN1"), 0);
+    assert_int_equal(PQsetClientEncoding(pg_other, "UTF8"), 0);
+    assert_int_equal(mysql_set_character_set(my, "latin1"), 0);
+    assert_int_equal(mysql_set_character_set(my_other, "utf8mb4"), 0);
+    for (int i = 1; i <= 2; i++) {
+        move_money();
+        assert_int_equal(assent_xa_commit(xa), ASSENT_OK);
+        assert_int_equal(assent_xa_begin(xa), ASSENT_OK);
+        assert_int_equal(assent_xa_pq_join(xa, "bank-a", "d\xc3\xa9", pg), ASSENT_OK);
+        assert_int_equal(assent_xa_mariadb_join(xa, "bank-b", "\xe2\x82\xac", my), ASSENT_OK);
+        (void)pq_number(pg, "update account set balance = balance - 10");
+        (void)my_number(my, "update account set balance = balance + 10");
+        assert_int_equal(assent_xa_commit(xa), ASSENT_OK);
+        assert_int_equal(
+            my_number(my_other, "select count(*) from assent_branch where branch = '\xe2\x82\xac'"), i);
+        assert_int_equal(pq_number(pg_other, "select count(*) from assent_branch where branch = 'd\xc3\xa9'"),
+                         i);
+    }
+    assert_balances(960, 1040);
+}
+
 int run_misuse_tests(void)
 {
     const struct CMUnitTest tests[] = {
@@ -139,6 +163,7 @@ int run_misuse_tests(void)
         CLAIM(the_status_of_mariadb_is_that_of_the_server),
         CLAIM(what_cannot_join_says_why),
         CLAIM(a_named_table_of_guard_rows_must_exist),
+        CLAIM(guard_rows_do_not_depend_on_the_encoding_of_the_connection),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
