@@ -297,17 +297,23 @@ int assent_guard_enter(const struct assent_guard_store *store, void *db, struct 
                  assent_guard_table_ok(table) ? "no transaction is open" : "bad name of a table");
         return ASSENT_INVALID;
     }
+    const char *op = scope_get_barrier_op(call);
     char id[16];
     snprintf(id, sizeof id, "%02u", (unsigned)(call->uses + 1));
     struct assent_guard_barrier row = {.table = table,
                                        .trans_type = call->trans_type,
                                        .gid = call->gid,
                                        .branch = call->branch,
-                                       .op = call->op,
+                                       .op = op,
                                        .barrier_id = id,
-                                       .reason = call->op};
+                                       .reason = op};
     bool xa = strcmp(call->trans_type, "xa") == 0;
     int rc = xa ? enter_xa(store, db, &row, result) : enter_plain(store, db, &row, result);
+    if (rc == ASSENT_OK && result->verdict == ASSENT_GUARD_RUN && op != call->op) {
+        row.op = row.reason = call->op; /* the only row that earlier releases know */
+        result->verdict = 0;
+        rc = enter_plain(store, db, &row, result);
+    }
     /* After an error the whole transaction is rolled back: the next attempt counts from
      * the start. */
     call->uses = rc == ASSENT_OK ? call->uses + 1 : 0;

@@ -23,22 +23,24 @@
 /* As from redis.error_reply() and redis.pcall(). */
 #define PASS_ERROR "if type(said) == 'table' and said.err then return said end\n"
 
-/* KEYS: own row, origin's row, the caller's key.  ARGV: "1" if there is an origin, ttl, the
- * caller's argument, own mark.  An undo without its forward call leaves both rows, so that the
- * forward call finds `rollback`. */
-static const char script_head[] = "local own = redis.call('GET', KEYS[1])\n"
-                                  "if own == 'rollback' then return 'LATE' end\n"
-                                  "if own then return 'DUPLICATE' end\n"
-                                  "if ARGV[1] == '1' and redis.call('EXISTS', KEYS[2]) == 0 then\n"
-                                  "  redis.call('SET', KEYS[1], ARGV[4], 'EX', ARGV[2])\n"
-                                  "  redis.call('SET', KEYS[2], 'rollback', 'EX', ARGV[2])\n"
-                                  "  return 'EMPTY'\n"
-                                  "end\n"
-                                  "local function effect(key, arg)\n";
+/* KEYS: own row, origin's row, the caller's key, own row of earlier releases.  ARGV: "1" if there is an origin,
+ * ttl, the caller's argument, own mark.  An undo without its forward call leaves both rows, so that the forward call
+ * finds `rollback`. */
+static const char script_head[] =
+    "local own = redis.call('GET', KEYS[1]) or KEYS[4] ~= KEYS[1] and redis.call('GET', KEYS[4])\n"
+    "if own == 'rollback' then return 'LATE' end\n"
+    "if own then return 'DUPLICATE' end\n"
+    "if ARGV[1] == '1' and redis.call('EXISTS', KEYS[2]) == 0 then\n"
+    "  redis.call('SET', KEYS[1], ARGV[4], 'EX', ARGV[2])\n"
+    "  redis.call('SET', KEYS[2], 'rollback', 'EX', ARGV[2])\n"
+    "  return 'EMPTY'\n"
+    "end\n"
+    "local function effect(key, arg)\n";
 static const char script_tail[] =
     "\nend\n"
     "local said = effect(KEYS[3], ARGV[3])\n" PASS_ERROR "if said == 'FAILURE' then return 'REFUSED' end\n"
     "redis.call('SET', KEYS[1], ARGV[4], 'EX', ARGV[2])\n"
+    "if KEYS[4] ~= KEYS[1] then redis.call('SET', KEYS[4], ARGV[4], 'EX', ARGV[2]) end\n"
     "return 'RUN'\n";
 /* Lua's numbers are doubles: above 2^53 the sum is Redis's own, and taken back if it fell
  * below zero. */
@@ -221,13 +223,15 @@ int assent_guard_redis_eval(struct redisContext *redis, struct assent_guard_call
     memset(result, 0, sizeof *result);
     if (ttl_s == 0 || lua == NULL || key == NULL || arg == NULL)
         return ASSENT_INVALID;
-    char own[KEY_BYTES], other[KEY_BYTES], ttl[16], word[16];
+    char own[KEY_BYTES], other[KEY_BYTES], earlier[KEY_BYTES], ttl[16], word[16];
     const char *origin = assent_guard_origin(call->op);
     unsigned use = (unsigned)(call->uses + 1);
-    key_make(own, call, call->op, use);
+    key_make(own, call, scope_get_barrier_op(call), use);
+    key_make(earlier, call, call->op, use);
     key_make(other, call, origin != NULL ? origin : call->op, use);
     snprintf(ttl, sizeof ttl, "%" PRIu32, ttl_s);
-    const char *args[ARGUMENTS_MAX] = {"3", own, other, key, origin != NULL ? "1" : "0", ttl, arg, "op"};
+    const char *args[ARGUMENTS_MAX] = {"4", own, other, key, earlier, origin != NULL ? "1" : "0",
+                                       ttl, arg, "op"};
     int rc = eval(redis, (const char *[]){script_head, lua, script_tail}, args, word, result);
     if (rc == ASSENT_OK)
         rc = verdict_of(word, result);

@@ -79,6 +79,15 @@ static inline bool scope_may_adopt(const struct assent_guard_call *call, enum as
     return plain->token != ASSENT_GUARD_CLAIMED && plain->token >= scope_begun(call);
 }
 
+/* The operation under which a rollback or a message's query looks for this call in the barrier. */
+static inline const char *scope_get_barrier_op(const struct assent_guard_call *call)
+{
+    if (strcmp(call->op, "prepare") == 0)
+        return "action";
+    const bool sends = strcmp(call->trans_type, "msg") == 0 && strcmp(call->branch, "00") == 0;
+    return sends && strcmp(call->op, "action") == 0 ? "msg" : call->op;
+}
+
 /* The rows of one call.  The caller sets the first three members and zeroes the others. */
 struct scope_rows {
     const struct assent_guard_store *store;

@@ -184,8 +184,8 @@ int assent_guard_pq_create(struct pg_conn *conn, const char *barrier, const char
                            struct assent_guard_result *result);
 /* Barrier: call it first in your open transaction.  A handler may enter several times; each
  * time has rows of its own, told apart by DTM's barrier id ("01", "02", ...).  For DTM's XA
- * enter with op `action` inside the branch before its PREPARE, and with op `rollback` after the
- * database's rollback. */
+ * enter with op `action` or `prepare` inside the branch before its PREPARE, and with op `rollback`
+ * after the database's rollback. */
 int assent_guard_pq_enter(struct pg_conn *conn, struct assent_guard_call *call,
                           struct assent_guard_result *result);
 /* Guard row: call it first in your open transaction.  Three groups of operations mean the same
@@ -206,8 +206,8 @@ int assent_guard_pq_run(struct pg_conn *conn, const struct assent_guard_call *ca
 int assent_guard_pq_outcome(struct pg_conn *conn, const struct assent_guard_call *call, uint32_t wait_ms,
                             struct assent_guard_result *result);
 /* Answer the back-query of a message (DTM's query_prepared): did the local transaction commit
- * that entered with op `msg` and branch `00`?  The rules are those
- * of assent_guard_pq_outcome(). */
+ * that entered with branch `00` and op `msg`, or with trans_type `msg` and op `action`?  The rules
+ * are those of assent_guard_pq_outcome(). */
 int assent_guard_pq_prepared(struct pg_conn *conn, const struct assent_guard_call *call, uint32_t wait_ms,
                              struct assent_guard_result *result);
 /* Tell what the error of a statement of your own means: one of the codes above.  `answer` is

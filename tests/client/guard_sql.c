@@ -360,6 +360,31 @@ static void a_message_that_committed_is_committed_and_another_never_will(void **
                      1);
 }
 
+static void a_sender_may_enter_as_an_action(void **state)
+{
+    static const struct {
+        const char *gid;
+        enum assent_guard_verdict verdict;
+        enum assent_guard_outcome outcome;
+    } rows[] = {{"sent", ASSENT_GUARD_RUN, ASSENT_GUARD_COMMITTED},
+                {"barred", ASSENT_GUARD_LATE, ASSENT_GUARD_ABORTED},
+                {"earlier", ASSENT_GUARD_DUPLICATE, ASSENT_GUARD_COMMITTED}};
+    (void)state;
+    assert_int_equal(prepared(b, "barred"), ASSENT_GUARD_ABORTED);
+    sql->exec(a, "insert into dtm_barrier.barrier (gid, branch_id, op, barrier_id, reason) "
+                 "values ('earlier', '00', 'action', '01', 'action')");
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct assent_guard_call call;
+        struct assent_guard_result result;
+        assert_int_equal(assent_guard_call_init(&call, "msg", rows[i].gid, "00", "action"), ASSENT_OK);
+        sql->exec(a, "begin");
+        assert_int_equal(sql->enter(a, &call, &result), ASSENT_OK);
+        sql->exec(a, "commit");
+        assert_int_equal(result.verdict, rows[i].verdict);
+        assert_int_equal(prepared(b, rows[i].gid), rows[i].outcome);
+    }
+}
+
 static void a_message_whose_transaction_runs_is_undecided(void **state)
 {
     (void)state;
@@ -598,6 +623,7 @@ int guard_sql_run(const struct guard_sql *s)
         CLAIM(without_a_transaction_the_guard_refuses_to_work),
         CLAIM(a_missing_table_is_not_found),
         CLAIM(a_message_that_committed_is_committed_and_another_never_will),
+        CLAIM(a_sender_may_enter_as_an_action),
         CLAIM(a_message_whose_transaction_runs_is_undecided),
         CLAIM(the_guard_row_follows_try_confirm_cancel),
         CLAIM(work_that_ends_its_transaction_never_counts_as_done),

@@ -160,6 +160,11 @@ static void what_came_before_decides_the_verdict(void **state)
         {"xa", {"rollback", "action"}, ASSENT_GUARD_LATE},
         {"xa", {"rollback", "rollback"}, ASSENT_GUARD_DUPLICATE},
         {"xa", {"action", "rollback"}, ASSENT_GUARD_CONFLICT},
+        {"xa", {"rollback", "prepare"}, ASSENT_GUARD_LATE},
+        {"xa", {"rollback", "prepare", "prepare"}, ASSENT_GUARD_LATE},
+        {"xa", {"prepare"}, ASSENT_GUARD_RUN},
+        {"xa", {"prepare", "prepare"}, ASSENT_GUARD_DUPLICATE},
+        {"xa", {"prepare", "rollback"}, ASSENT_GUARD_CONFLICT},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct fake f = {.open = true};

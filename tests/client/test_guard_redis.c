@@ -364,6 +364,24 @@ static void errors_are_told_apart(void **state)
     assert_int_equal(assent_guard_redis_adjust(a, &call, "balance", 1, 60, &result), ASSENT_UNREACHABLE);
 }
 
+static void a_prepare_and_a_senders_action_are_found(void **state)
+{
+    struct assent_guard_call call;
+    struct assent_guard_result result;
+    (void)state;
+    assert_int_equal(verdict(a, "late", "rollback", 5), ASSENT_GUARD_EMPTY);
+    assert_int_equal(verdict(a, "late", "prepare", -5), ASSENT_GUARD_LATE);
+    assert_int_equal(verdict(a, "undone", "prepare", -5), ASSENT_GUARD_RUN);
+    assert_value("undone-01-prepare-01", "op");
+    assert_int_equal(verdict(a, "undone", "rollback", 5), ASSENT_GUARD_RUN);
+    number(a, "SET earlier-01-prepare-01 op");
+    assert_int_equal(verdict(a, "earlier", "prepare", -5), ASSENT_GUARD_DUPLICATE);
+    assert_int_equal(assent_guard_call_init(&call, "msg", "sent", "00", "action"), ASSENT_OK);
+    assert_int_equal(assent_guard_redis_adjust(a, &call, "balance", -1, 60, &result), ASSENT_OK);
+    assert_int_equal(assent_guard_redis_prepared(b, &call, 60, &result), ASSENT_OK);
+    assert_int_equal(result.outcome, ASSENT_GUARD_COMMITTED);
+}
+
 #define ROUNDS 100
 static void *race(void *data)
 {
@@ -410,6 +428,7 @@ int main(void)
         CLAIM(only_the_own_reply_and_a_known_state_give_an_outcome),
         CLAIM(errors_are_told_apart),
         CLAIM(a_confirm_by_two_connections_at_once_has_one_effect),
+        CLAIM(a_prepare_and_a_senders_action_are_found),
     };
     signal(SIGPIPE, SIG_IGN); /* hiredis writes to connections the server has closed */
     guard_server_start(&server, GUARD_SERVER_REDIS);
