@@ -20,8 +20,10 @@
     "local said = run()\n"                                                                                   \
     "return type(said) == 'table' and said or said .. ' ' .. ARGV[#ARGV]\n"
 #define ARGUMENTS_MAX 16
-/* As from redis.error_reply() and redis.pcall(). */
-#define PASS_ERROR "if type(said) == 'table' and said.err then return said end\n"
+/* Errors are those of redis.error_reply() and redis.pcall().  The last argument but one is classify_false(). */
+#define READ_EFFECT                                                                                          \
+    "if type(said) == 'table' and said.err then return said end\n"                                           \
+    "if said == false then said = ARGV[#ARGV - 1] end\n"
 
 /* KEYS: own row, origin's row, the caller's key, own row of earlier releases.  ARGV: "1" if there is an origin,
  * ttl, the caller's argument, own mark.  An undo without its forward call leaves both rows, so that the forward call
@@ -38,7 +40,7 @@ static const char script_head[] =
     "local function effect(key, arg)\n";
 static const char script_tail[] =
     "\nend\n"
-    "local said = effect(KEYS[3], ARGV[3])\n" PASS_ERROR "if said == 'FAILURE' then return 'REFUSED' end\n"
+    "local said = effect(KEYS[3], ARGV[3])\n" READ_EFFECT "if said == 'FAILURE' then return 'REFUSED' end\n"
     "redis.call('SET', KEYS[1], ARGV[4], 'EX', ARGV[2])\n"
     "if KEYS[4] ~= KEYS[1] then redis.call('SET', KEYS[4], ARGV[4], 'EX', ARGV[2]) end\n"
     "return 'RUN'\n";
@@ -60,23 +62,32 @@ static const char prepared_script[] = "local own = redis.call('GET', KEYS[1])\n"
 
 /* The guard row, found by the rules of scope.c.  KEYS: the plain row, the scoped row (the same for a
  * call without a scope), the caller's key.  ARGV: class (0 try, 1 confirm, 2 cancel), token, ttl (0:
- * none), the token of the begin, the caller's argument, then the verdicts for a row in state 1, 2, 3
- * and 4, and the attempt.  Tokens are compared as decimal texts, because Lua's numbers are exact up to 2^53
- * only.
+ * none), the token of the begin, the owner, the caller's argument, then the verdicts for a row in
+ * state 1, 2, 3 and 4, and the attempt.  Tokens are compared as decimal texts, because Lua's numbers are exact
+ * up to 2^53 only.
+ *
+ * Ids with a colon can give two branches the same plain key.  Such a row names its owner, the branch, and any
+ * other branch appends its name to the key.
  *
  * A refused try leaves no state, only its token and attempt, which earlier releases ignore.  A later attempt
  * runs even with the same token, because that is how clusters below feature level 16 retry a refusal. */
 #define ROW_SCRIPT                                                                                           \
     "local function older(a, b) return #a < #b or (#a == #b and a < b) end\n"                                \
     "local function newest(a, b) return older(a, b) and b or a end\n"                                        \
-    "local function write(key, state, token)\n"                                                              \
-    "  redis.call('HSET', key, 'state', state, 'token', token)\n"                                            \
+    "local plain_key, own_key, spare = KEYS[1], KEYS[2], KEYS[1] .. '\\30' .. ARGV[5]\n"                     \
+    "if ARGV[5] ~= '' and (redis.call('EXISTS', spare) == 1 or\n"                                            \
+    "  (redis.call('HGET', plain_key, 'branch') or ARGV[5]) ~= ARGV[5]) then\n"                              \
+    "  plain_key, own_key = spare, own_key == plain_key and spare or own_key\n"                              \
+    "end\n"                                                                                                  \
+    "local function write(key, ...)\n"                                                                       \
+    "  redis.call('HSET', key, ...)\n"                                                                       \
+    "  if ARGV[5] ~= '' then redis.call('HSET', key, 'branch', ARGV[5]) end\n"                               \
     "  if ARGV[3] ~= '0' then redis.call('EXPIRE', key, ARGV[3]) end\n"                                      \
     "end\n"                                                                                                  \
-    "local row = redis.call('HMGET', KEYS[2], 'state', 'token')\n"                                           \
+    "local row = redis.call('HMGET', own_key, 'state', 'token')\n"                                           \
     "local state, seen, shared = row[1], row[2] or '0', false\n"                                             \
-    "if KEYS[1] ~= KEYS[2] and (not state or state == '5') then\n"                                           \
-    "  local plain = redis.call('HMGET', KEYS[1], 'state', 'token')\n"                                       \
+    "if plain_key ~= own_key and (not state or state == '5') then\n"                                         \
+    "  local plain = redis.call('HMGET', plain_key, 'state', 'token')\n"                                     \
     "  local token = plain[2] or '0'\n"                                                                      \
     "  if state or not plain[1] then shared = true\n"                                                        \
     "  elseif token == '0' then shared = ARGV[1] ~= '0' or ARGV[2] == '0' or plain[1] == '4'\n"              \
@@ -84,26 +95,25 @@ static const char prepared_script[] = "local own = redis.call('GET', KEYS[1])\n"
     "  if shared then state, seen = plain[1], token == '1' and seen or newest(seen, token) end\n"            \
     "end\n"                                                                                                  \
     "local function put(s, token)\n"                                                                         \
-    "  if shared then write(KEYS[1], s, '1') end\n"                                                          \
-    "  write(KEYS[2], shared and '5' or s, newest(seen, token or ARGV[2]))\n"                                \
+    "  if shared then write(plain_key, 'state', s, 'token', '1') end\n"                                      \
+    "  write(own_key, 'state', shared and '5' or s, 'token', newest(seen, token or ARGV[2]))\n"              \
     "end\n"
 static const char branch_head[] =
     ROW_SCRIPT "if not state and ARGV[1] == '1' then return 'NO_TRY' end\n"
                "if not state and ARGV[1] == '2' then put('4') return 'EMPTY' end\n"
                "if state and ARGV[2] ~= '0' and older(ARGV[2], seen) then return 'STALE' end\n"
-               "local refused = redis.call('HMGET', KEYS[2], 'refused', 'attempt')\n"
+               "local refused = redis.call('HMGET', own_key, 'refused', 'attempt')\n"
                "if not state and refused[1] and not older(refused[1], ARGV[2]) and\n"
-               "  not (refused[1] == ARGV[2] and older(refused[2], ARGV[10])) then return 'LATE' end\n"
+               "  not (refused[1] == ARGV[2] and older(refused[2], ARGV[11])) then return 'LATE' end\n"
                "local means = 'RUN'\n"
-               "if state then means = state:match('^[1-4]$') and ARGV[5 + tonumber(state)] end\n"
+               "if state then means = state:match('^[1-4]$') and ARGV[6 + tonumber(state)] end\n"
                "if not means then return 'CORRUPT' end\n"
                "if means ~= 'RUN' then put(state) return means end\n"
                "local function effect(key, arg)\n";
 static const char branch_tail[] = "\nend\n"
-                                  "local said = effect(KEYS[3], ARGV[5])\n" PASS_ERROR
+                                  "local said = effect(KEYS[3], ARGV[6])\n" READ_EFFECT
                                   "if said == 'FAILURE' and not state and ARGV[2] ~= '0' then\n"
-                                  "  redis.call('HSET', KEYS[2], 'refused', ARGV[2], 'attempt', ARGV[10])\n"
-                                  "  if ARGV[3] ~= '0' then redis.call('EXPIRE', KEYS[2], ARGV[3]) end\n"
+                                  "  write(own_key, 'refused', ARGV[2], 'attempt', ARGV[11])\n"
                                   "end\n"
                                   "if said == 'FAILURE' then return 'REFUSED' end\n"
                                   "put(tostring(tonumber(ARGV[1]) + 1))\n"
@@ -216,6 +226,15 @@ static int verdict_of(const char *word, struct assent_guard_result *result)
     return ASSENT_PROTOCOL;
 }
 
+/* What an effect means by false.  A successful command such as GETSET returns it too, and a second phase cannot
+ * refuse, so there it means that nothing was left to do. */
+static const char *classify_false(const struct assent_guard_call *call, const char *lua)
+{
+    const enum assent_guard_class class = assent_guard_class_of(call->op);
+    const bool may_refuse = class != ASSENT_GUARD_CLASS_CONFIRM && class != ASSENT_GUARD_CLASS_CANCEL;
+    return may_refuse && strstr(lua, "return false") != NULL ? "FAILURE" : "";
+}
+
 int assent_guard_redis_eval(struct redisContext *redis, struct assent_guard_call *call, const char *lua,
                             const char *key, const char *arg, uint32_t ttl_s,
                             struct assent_guard_result *result)
@@ -230,8 +249,8 @@ int assent_guard_redis_eval(struct redisContext *redis, struct assent_guard_call
     key_make(earlier, call, call->op, use);
     key_make(other, call, origin != NULL ? origin : call->op, use);
     snprintf(ttl, sizeof ttl, "%" PRIu32, ttl_s);
-    const char *args[ARGUMENTS_MAX] = {"4", own, other, key, earlier, origin != NULL ? "1" : "0",
-                                       ttl, arg, "op"};
+    const char *args[ARGUMENTS_MAX] = {
+        "4", own, other, key, earlier, origin != NULL ? "1" : "0", ttl, arg, "op", classify_false(call, lua)};
     int rc = eval(redis, (const char *[]){script_head, lua, script_tail}, args, word, result);
     if (rc == ASSENT_OK)
         rc = verdict_of(word, result);
@@ -278,6 +297,7 @@ int assent_guard_redis_prepared(struct redisContext *redis, const struct assent_
 /* What both scripts are told of a call. */
 struct row_args {
     char plain[ROW_BYTES], scoped[ROW_BYTES], token[24], ttl[16], begun[24];
+    const char *owner; /* "": the plain key is unambiguous */
 };
 
 static int row_make(struct row_args *to, uint32_t ttl_s, const struct assent_guard_call *call,
@@ -296,6 +316,7 @@ static int row_make(struct row_args *to, uint32_t ttl_s, const struct assent_gua
     snprintf(to->token, sizeof to->token, "%" PRIu64, call->token);
     snprintf(to->ttl, sizeof to->ttl, "%" PRIu32, ttl_s);
     snprintf(to->begun, sizeof to->begun, "%" PRIu64, scope_begun(call));
+    to->owner = strchr(call->gid, ':') != NULL || strchr(call->branch, ':') != NULL ? call->branch : "";
     return call->token > (uint64_t)INT64_MAX ? ASSENT_TOO_LARGE : ASSENT_OK;
 }
 
@@ -312,12 +333,13 @@ int assent_guard_redis_branch(struct redisContext *redis, const struct assent_gu
     if (lua == NULL || key == NULL || arg == NULL || class == ASSENT_GUARD_CLASS_NR)
         return ASSENT_INVALID;
     snprintf(class_text, sizeof class_text, "%d", (int)class);
-    const char *args[ARGUMENTS_MAX] = {"3",       row.plain, row.scoped, key, class_text,
-                                       row.token, row.ttl,   row.begun,  arg};
+    const char *args[ARGUMENTS_MAX] = {"3",       row.plain, row.scoped, key,       class_text,
+                                       row.token, row.ttl,   row.begun,  row.owner, arg};
     for (int s = ASSENT_GUARD_TRIED; s <= ASSENT_GUARD_TOMBSTONE; s++)
-        args[8 + s] = assent_guard_verdict_name(assent_guard_verdict_of((enum assent_guard_state)s, class));
+        args[9 + s] = assent_guard_verdict_name(assent_guard_verdict_of((enum assent_guard_state)s, class));
     snprintf(attempt, sizeof attempt, "%" PRIu32, scope_get_attempt(call));
-    args[9 + ASSENT_GUARD_TOMBSTONE] = attempt;
+    args[10 + ASSENT_GUARD_TOMBSTONE] = attempt;
+    args[11 + ASSENT_GUARD_TOMBSTONE] = classify_false(call, lua);
     rc = eval(redis, (const char *[]){branch_head, lua, branch_tail}, args, word, result);
     return rc == ASSENT_OK ? verdict_of(word, result) : rc;
 }
@@ -330,7 +352,8 @@ int assent_guard_redis_outcome(struct redisContext *redis, const struct assent_g
     int rc = row_make(&row, ttl_s, call, result);
     if (rc != ASSENT_OK)
         return rc;
-    const char *args[ARGUMENTS_MAX] = {"2", row.plain, row.scoped, "2", row.token, row.ttl, row.begun};
+    const char *args[ARGUMENTS_MAX] = {"2",       row.plain, row.scoped, "2",
+                                       row.token, row.ttl,   row.begun,  row.owner};
     rc = eval(redis, (const char *[]){outcome_script, "", ""}, args, word, result);
     if (rc == ASSENT_OK)
         result->outcome = strcmp(word, "COMMITTED") == 0 ? ASSENT_GUARD_COMMITTED : ASSENT_GUARD_ABORTED;

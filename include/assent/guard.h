@@ -247,9 +247,10 @@ int assent_guard_mariadb_error(struct st_mysql *conn, struct assent_guard_result
 int assent_guard_redis_adjust(struct redisContext *redis, struct assent_guard_call *call, const char *key,
                               int64_t amount, uint32_t ttl_s, struct assent_guard_result *result);
 /* Run any effect.  `lua` is the body of a function effect(key, arg), which runs if the verdict
- * is RUN.  It refuses by `return 'FAILURE'`, before its first write.  An error that it raises or
- * returns leaves the guard as it was, but what it wrote before the error stays.  KEYS and ARGV are
- * the guard's.  `lua` must be a text of your program, never one that a caller sent. */
+ * is RUN.  It refuses by `return 'FAILURE'`, before its first write; in a first phase, also by
+ * `return false`.  An error that it raises or returns leaves the guard as it was, but what it wrote
+ * before the error stays.  KEYS and ARGV are the guard's.
+ * `lua` must be a text of your program, never one that a caller sent. */
 int assent_guard_redis_eval(struct redisContext *redis, struct assent_guard_call *call, const char *lua,
                             const char *key, const char *arg, uint32_t ttl_s,
                             struct assent_guard_result *result);
@@ -262,7 +263,8 @@ int assent_guard_redis_prepared(struct redisContext *redis, const struct assent_
  * and its token judge the call.  The row is the hash "<table>:<gid>:<branch>" with the fields
  * state and token; <table> is `call->table`, or assent_branch if that is NULL.  With `ttl_s` 0
  * the row is kept; otherwise it must outlive every call and every question about the branch.
- * A scoped row is a second hash of the same form, whose name begins with the same text.  After a try
+ * A scoped row is a second hash of the same form, whose name begins with the same text.  So is the row
+ * of a branch whose ids contain a colon and give the name of another branch's row.  After a try
  * with a token was refused, its delayed copies are LATE, and the coordinator's retries run. */
 int assent_guard_redis_branch(struct redisContext *redis, const struct assent_guard_call *call,
                               const char *lua, const char *key, const char *arg, uint32_t ttl_s,

@@ -382,6 +382,45 @@ static void a_prepare_and_a_senders_action_are_found(void **state)
     assert_int_equal(result.outcome, ASSENT_GUARD_COMMITTED);
 }
 
+static void a_first_phase_refuses_by_returning_false(void **state)
+{
+    static const struct {
+        const char *op, *lua;
+        enum assent_guard_verdict verdict;
+    } rows[] = {{"try", "if not redis.call('GET', key) then return false end", ASSENT_GUARD_REFUSED},
+                {"try", "return redis.call('GETSET', key, arg)", ASSENT_GUARD_RUN},
+                {"cancel", "return false", ASSENT_GUARD_RUN}};
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct assent_guard_call call;
+        struct assent_guard_result result;
+        assert_int_equal(assent_guard_call_init(&call, "tcc", "g", "01", rows[i].op), ASSENT_OK);
+        assert_int_equal(assent_guard_redis_branch(a, &call, rows[i].lua, "x", "1", 60, &result), ASSENT_OK);
+        assert_int_equal(result.verdict, rows[i].verdict);
+        assert_int_equal(assent_guard_redis_eval(a, &call, rows[i].lua, "y", "1", 60, &result), ASSENT_OK);
+        assert_int_equal(result.verdict, rows[i].verdict);
+    }
+}
+
+static void ids_with_a_colon_stay_apart(void **state)
+{
+    struct assent_guard_call first, second;
+    (void)state;
+    assert_int_equal(assent_guard_call_init(&first, "tcc", "order:1", "debit", "try"), ASSENT_OK);
+    assert_int_equal(assent_guard_call_init(&second, "tcc", "order", "1:debit", "try"), ASSENT_OK);
+    assert_int_equal(vector_branch(&first), ASSENT_GUARD_RUN);
+    assert_int_equal(number(a, "HGET assent_branch:order:1:debit state"), ASSENT_GUARD_TRIED);
+    assert_int_equal(vector_branch(&second), ASSENT_GUARD_RUN);
+    assert_int_equal(vector_branch(&first), ASSENT_GUARD_DUPLICATE);
+    number(a, "DEL assent_branch:order:1:debit"); /* as when it expires */
+    assert_int_equal(vector_outcome(&first), ASSENT_GUARD_ABORTED);
+    assert_int_equal(vector_outcome(&second), ASSENT_GUARD_COMMITTED);
+    number(a, "DEL assent_branch:order:1:debit");
+    assert_int_equal(vector_branch(&second), ASSENT_GUARD_DUPLICATE);
+    number(a, "HSET assent_branch:order:1:debit state 1 token 0"); /* of an earlier release */
+    assert_int_equal(vector_branch(&first), ASSENT_GUARD_DUPLICATE);
+}
+
 #define ROUNDS 100
 static void *race(void *data)
 {
@@ -429,6 +468,8 @@ int main(void)
         CLAIM(errors_are_told_apart),
         CLAIM(a_confirm_by_two_connections_at_once_has_one_effect),
         CLAIM(a_prepare_and_a_senders_action_are_found),
+        CLAIM(a_first_phase_refuses_by_returning_false),
+        CLAIM(ids_with_a_colon_stay_apart),
     };
     signal(SIGPIPE, SIG_IGN); /* hiredis writes to connections the server has closed */
     guard_server_start(&server, GUARD_SERVER_REDIS);
