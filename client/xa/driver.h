@@ -52,6 +52,9 @@ struct xa_branch {
     bool guarded;                  /* set by ready(): the guard row is written, or goes with the prepare */
     char number[24];               /* PostgreSQL's number of the transaction; "": none */
     char began[64];                /* PostgreSQL: when its server and the transaction began */
+    int backend;                   /* PostgreSQL: the process id at the start */
+    bool is_fenced;                /* PostgreSQL: a rollback may leave the session read-only */
+    bool is_ending;                /* PostgreSQL: the library has sent a commit or prepare */
     uint64_t written;              /* MariaDB: what the session had written at the start */
     bool counted;                  /* `written` is known */
     struct xa_kept kept;

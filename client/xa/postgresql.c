@@ -6,8 +6,11 @@
  * compared.
  *
  * The setting assent.branch shows whether the program has ended the transaction.  Within it, the value is 1,
- * or empty after RESET ALL.  After a commit it is the branch's name, and after a rollback 0.  Unlike a cursor
- * or a savepoint, a setting lets the program choose the isolation level. */
+ * or empty after RESET ALL.  Only a rollback leaves the branch's name there.  Unlike a cursor or a
+ * savepoint, a setting lets the program choose the isolation level.
+ *
+ * In the same way, a rollback leaves the session read-only until leave().  That is omitted behind a pooler,
+ * which has process ids of its own and would hand the session to another client. */
 #include <libpq-fe.h>
 
 #include <endian.h>
@@ -31,6 +34,7 @@
 #define OUTCOME_WAIT_MS 2000
 #define MARK            "pg_catalog.current_setting('assent.branch', true)"
 #define IS_INTACT       MARK " in ('1', '')"
+#define READ_ONLY       "default_transaction_read_only"
 #define ENDED_EARLY     "the program has ended the branch's transaction by itself"
 
 static const struct {
@@ -62,17 +66,28 @@ static int run(struct xa_branch *b, const char *sql, int n, const char *const *v
     return assent_guard_pq_error(b->conn, *answer, &b->said);
 }
 
+/* Servers before version 14 report neither setting. */
+static bool has_setting(const struct xa_branch *b, const char *name, const char *value)
+{
+    const char *reported = PQparameterStatus(b->conn, name);
+    return reported != NULL && strcmp(reported, value) == 0;
+}
+
 static int pq_start(struct xa_branch *b)
 {
     PGresult *answer;
-    char sql[PREPARED_BYTES_MAX + 128];
+    char sql[PREPARED_BYTES_MAX + 320];
     PGTransactionStatusType status = PQtransactionStatus(b->conn);
     if (status != PQTRANS_IDLE && status != PQTRANS_UNKNOWN)
         return refused(b, ASSENT_INVALID, "the connection has a transaction already");
-    snprintf(
-        sql, sizeof sql,
-        "begin; set assent.branch = 0; commit; begin; set assent.branch = '%s'; set local assent.branch = 1",
-        b->name.gid);
+    b->backend = PQbackendPID(b->conn);
+    b->is_fenced = has_setting(b, READ_ONLY, "off") && has_setting(b, "in_hot_standby", "off");
+    snprintf(sql, sizeof sql,
+             "begin; select set_config('assent.branch', '%s', false), "
+             "case pg_backend_pid() when %d then set_config('" READ_ONLY "', 'on', false) end; commit; "
+             "begin%s; set assent.branch = 0; set local assent.branch = 1",
+             b->name.gid, b->is_fenced ? b->backend : 0,
+             b->is_fenced ? " read write; set " READ_ONLY " = off" : "");
     int rc = run(b, sql, 0, NULL, &answer);
     PQclear(answer);
     return rc;
@@ -250,9 +265,14 @@ static int roll_back(struct xa_branch *b)
 {
     PGresult *answer;
     const bool is_idle = PQtransactionStatus(b->conn) == PQTRANS_IDLE;
+    const bool is_same_session = PQbackendPID(b->conn) == b->backend; /* a lost one has rolled back */
+    if (is_idle && b->is_ending)
+        return ASSENT_OK;
     int rc = run(b, is_idle ? "select " MARK : "rollback; select " MARK, 0, NULL, &answer);
-    if (rc == ASSENT_OK && strcmp(PQgetvalue(answer, 0, 0), b->name.gid) == 0)
-        rc = refused(b, ASSENT_CORRUPT, "the program has committed the branch by itself, so that work stays");
+    if (rc == ASSENT_OK && strcmp(PQgetvalue(answer, 0, 0), b->name.gid) != 0 && is_same_session)
+        rc = refused(b, ASSENT_CORRUPT,
+                     "the program has committed the branch by itself, or has ended it and left no proof of a "
+                     "rollback");
     else if (rc != ASSENT_OK && PQstatus(b->conn) == CONNECTION_OK &&
              PQtransactionStatus(b->conn) != PQTRANS_IDLE)
         (void)shutdown(PQsocket(b->conn), SHUT_RDWR);
@@ -267,6 +287,7 @@ static int pq_send(struct xa_branch *b, enum xa_act act)
     memset(&b->said, 0, sizeof b->said);
     if (act == XA_ACT_ROLLBACK)
         return roll_back(b);
+    b->is_ending = true;
     if (writes_row(b, act) && (row = row_write(b, sql, sizeof sql)) < 0)
         return assent_guard_pq_error(b->conn, NULL, &b->said);
     if (acts[act].named)
@@ -375,7 +396,8 @@ static int pq_outcome(struct xa_branch *b, bool *committed)
 
 static void pq_leave(struct xa_branch *b)
 {
-    (void)b; /* nothing of the connection was changed */
+    if (b->is_fenced && has_setting(b, READ_ONLY, "on"))
+        PQclear(PQexec(b->conn, "set " READ_ONLY " = off"));
 }
 
 const struct xa_driver assent_xa_pq_driver = {

@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "assent/guard.h"
-#include "client/servers/pooler.h"
 #include "skip.h"
 #include "xa_cluster.h"
 #include "xa_fixture.h"
@@ -58,10 +57,7 @@ static void branches_and_the_guard_work_behind_a_pooler(void **state)
     (void)state;
     if (!guard_server_installed(GUARD_SERVER_PGBOUNCER))
         skip_because("pgbouncer is not installed");
-    pooler_start(&pooler, pq_server.socket, (const char *const[]){"guard", NULL}, "",
-                 "server_round_robin = 1");
-    PQfinish(pg);
-    pg = pq_open_pooled(&pooler);
+    connect_through_pooler();
     assert_int_equal(assent_guard_pq_create(pg, NULL, NULL, &result), ASSENT_OK);
     for (int i = 0; i < 4; i++) {
         move_money();

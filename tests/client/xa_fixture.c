@@ -7,9 +7,11 @@
 #include <string.h>
 
 #include "assent/guard.h"
+#include "client/servers/pooler.h"
 #include "xa_cluster.h"
 
-struct guard_server pq_server, my_server, pooler;
+struct guard_server pq_server;
+static struct guard_server my_server, pooler;
 struct assent_xa *xa;
 PGconn *pg, *pg_other;
 MYSQL *my, *my_other;
@@ -21,6 +23,15 @@ static MYSQL *connect_my(void)
     MYSQL *conn = my_open(&my_server, NULL);
     (void)mysql_query(conn, "use bank"); /* not there yet the first time */
     return conn;
+}
+
+void connect_through_pooler(void)
+{
+    if (pooler.dir[0] == '\0')
+        pooler_start(&pooler, pq_server.socket, (const char *const[]){"guard", NULL}, "",
+                     "server_round_robin = 1");
+    PQfinish(pg);
+    pg = pq_open_pooled(&pooler);
 }
 
 void assert_balances(long in_pq, long in_my)

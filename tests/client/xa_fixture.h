@@ -6,12 +6,13 @@
 #include "own_my.h"
 #include "own_pq.h"
 
-extern struct guard_server pq_server, my_server, pooler;
+extern struct guard_server pq_server;
 extern struct assent_xa *xa;
 extern PGconn *pg, *pg_other;
 extern MYSQL *my, *my_other;
 
 void start_servers(int argc, char **argv);
+void connect_through_pooler(void);
 long prepared_in_pq(void);
 long prepared_in_my(void);
 void assert_balances(long in_pq, long in_my);

@@ -1,6 +1,7 @@
 /* Programs that break a rule of libassent-xa, or leave a connection in an unusual state. */
 #include <string.h>
 
+#include "skip.h"
 #include "xa_cluster.h"
 #include "xa_fixture.h"
 
@@ -13,7 +14,8 @@ static void a_transaction_that_the_program_has_ended_is_reported(void **state)
         long kept;
     } rows[] = {{"rollback", ASSENT_INVALID, ASSENT_OK, 0},
                 {"rollback; begin", ASSENT_INVALID, ASSENT_OK, 0},
-                {"rollback; begin; update account set balance = 7", ASSENT_INVALID, ASSENT_OK, 0},
+                {"rollback; begin read write; update account set balance = 7", ASSENT_INVALID, ASSENT_OK, 0},
+                {"reset all; commit", ASSENT_CORRUPT, ASSENT_CORRUPT, 10},
                 {"commit", ASSENT_CORRUPT, ASSENT_CORRUPT, 10},
                 {"commit; begin; update account set balance = 7", ASSENT_CORRUPT, ASSENT_CORRUPT, 10}};
     long debited = 0, credited = 0;
@@ -153,6 +155,51 @@ static void guard_rows_do_not_depend_on_the_encoding_of_the_connection(void **st
     assert_balances(960, 1040);
 }
 
+static void nothing_is_written_after_a_rollback_of_the_program(void **state)
+{
+    (void)state;
+    for (int commits = 0; commits < 2; commits++) {
+        move_money();
+        (void)pq_number(pg, "rollback");
+        PQclear(PQexec(pg, "update account set balance = 7"));
+        assert_int_equal(commits ? assent_xa_commit(xa) : assent_xa_rollback(xa),
+                         commits ? ASSENT_INVALID : ASSENT_OK);
+        assert_balances(1000, 1000);
+        (void)pq_number(pg, "update account set balance = 1000");
+    }
+    (void)pq_number(pg, "set default_transaction_read_only = on");
+    join_both();
+    assert_int_equal(pq_number(pg, "select current_setting('transaction_read_only')::bool::int"), 1);
+    assert_int_equal(assent_xa_rollback(xa), ASSENT_OK);
+    assert_string_equal(PQparameterStatus(pg, "default_transaction_read_only"), "on");
+}
+
+static void a_commit_of_the_program_is_reported_behind_a_pooler(void **state)
+{
+    (void)state;
+    if (!guard_server_installed(GUARD_SERVER_PGBOUNCER))
+        skip_because("pgbouncer is not installed");
+    connect_through_pooler();
+    move_money();
+    (void)pq_number(pg, "insert into late values (1), (1)");
+    assert_int_equal(assent_xa_commit(xa), ASSENT_EXISTS);
+    for (int i = 0; i < 3; i++) /* no session of the pool is left read-only */
+        (void)pq_number(pg, "update account set balance = 1000");
+    move_money();
+    (void)pq_number(pg, "commit");
+    assert_int_equal(assent_xa_rollback(xa), ASSENT_CORRUPT);
+    assert_balances(990, 1000);
+}
+
+static void a_program_may_reconnect_before_its_rollback(void **state)
+{
+    (void)state;
+    move_money();
+    PQreset(pg);
+    assert_int_equal(assent_xa_rollback(xa), ASSENT_OK);
+    assert_balances(1000, 1000);
+}
+
 int run_misuse_tests(void)
 {
     const struct CMUnitTest tests[] = {
@@ -164,6 +211,9 @@ int run_misuse_tests(void)
         CLAIM(what_cannot_join_says_why),
         CLAIM(a_named_table_of_guard_rows_must_exist),
         CLAIM(guard_rows_do_not_depend_on_the_encoding_of_the_connection),
+        CLAIM(nothing_is_written_after_a_rollback_of_the_program),
+        CLAIM(a_commit_of_the_program_is_reported_behind_a_pooler),
+        CLAIM(a_program_may_reconnect_before_its_rollback),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
