@@ -30,7 +30,7 @@ enum xa_act {
     XA_ACT_PREPARE,
     XA_ACT_COMMIT,            /* what is prepared.  ASSENT_NOT_FOUND: it has ended, in either way */
     XA_ACT_ROLLBACK_PREPARED, /* likewise */
-    XA_ACT_ROLLBACK, /* what is not prepared, also after an error.  ASSENT_CORRUPT: the program has committed */
+    XA_ACT_ROLLBACK,          /* what is not prepared, also after an error.  ASSENT_CORRUPT: work may stay */
     XA_ACT_NR
 };
 

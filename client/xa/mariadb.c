@@ -231,6 +231,20 @@ static int mariadb_send(struct xa_branch *b, enum xa_act act)
     return rc;
 }
 
+static int check_rollback(struct xa_branch *b)
+{
+    if (mysql_warning_count(b->conn) == 0 || mysql_query(b->conn, "show warnings") != 0)
+        return ASSENT_OK;
+    MYSQL_RES *warnings = mysql_store_result(b->conn);
+    int rc = ASSENT_OK;
+    for (MYSQL_ROW row; warnings != NULL && (row = mysql_fetch_row(warnings)) != NULL;)
+        if (strtol(row[1], NULL, 10) == ER_WARNING_NOT_COMPLETE_ROLLBACK)
+            rc = refused(b, ASSENT_CORRUPT,
+                         "the rollback has left changes in a table without transactions, such as MyISAM");
+    mysql_free_result(warnings);
+    return rc;
+}
+
 static int mariadb_result(struct xa_branch *b, enum xa_act act)
 {
     int row = ASSENT_OK;
@@ -242,6 +256,8 @@ static int mariadb_result(struct xa_branch *b, enum xa_act act)
     if (row == ASSENT_UNREACHABLE)
         return row;
     bool done = mysql_read_query_result(b->conn) == 0;
+    if (done && (act == XA_ACT_ROLLBACK || act == XA_ACT_ROLLBACK_PREPARED))
+        return check_rollback(b);
     if (done || row != ASSENT_OK)
         return row;
     int rc = assent_guard_mariadb_error(b->conn, &b->said);

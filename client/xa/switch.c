@@ -15,7 +15,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum phase { FREE, WORKING, IDLE };
+enum phase { FREE, WORKING, IDLE, HAZARD /* rolled back, but work may stay */ };
 
 struct place {
     int rmid;
@@ -188,13 +188,15 @@ static void leave(struct place *p)
     p->phase = FREE;
 }
 
-/* The branch cannot go on: roll it back and say so.  If the program has committed it, xa_rollback repeats
+/* The branch cannot go on: roll it back and say so.  If a part of its work stays, xa_rollback repeats
  * that, because the manager takes any result of a prepare for a rollback. */
 static int give_up(struct place *p, int rc)
 {
     struct assent_guard_result why = p->branch.said;
-    if (rc != ASSENT_UNREACHABLE && act(&p->branch, p->kind->driver, XA_ACT_ROLLBACK) == ASSENT_CORRUPT)
+    if (rc != ASSENT_UNREACHABLE && act(&p->branch, p->kind->driver, XA_ACT_ROLLBACK) == ASSENT_CORRUPT) {
+        p->phase = HAZARD;
         return said(&p->branch.said, XA_HEURHAZ);
+    }
     leave(p);
     return said(&why, rc == ASSENT_BUSY          ? XA_RBTRANSIENT
                       : rc == ASSENT_EXISTS      ? XA_RBINTEGRITY
@@ -296,6 +298,8 @@ static int end_prepared(const XID *xid, int rmid, enum xa_act what)
         rc = confirm_absence(p, &b);
     if (rc == ASSENT_OK)
         return XA_OK;
+    if (rc == ASSENT_CORRUPT && what == XA_ACT_ROLLBACK_PREPARED)
+        return said(&b.said, XA_HEURHAZ);
     return said(&b.said, rc == ASSENT_BUSY ? XA_RETRY : rc == ASSENT_NOT_FOUND ? XAER_NOTA : XAER_RMFAIL);
 }
 
@@ -316,7 +320,7 @@ int assent_xa_switch_rollback(XID *xid, int rmid, long flags)
     struct place *p = holder(xid, rmid);
     if (p == NULL)
         return end_prepared(xid, rmid, XA_ACT_ROLLBACK_PREPARED);
-    int rc = act(&p->branch, p->kind->driver, XA_ACT_ROLLBACK);
+    int rc = p->phase == HAZARD ? ASSENT_CORRUPT : act(&p->branch, p->kind->driver, XA_ACT_ROLLBACK);
     leave(p);
     return rc == ASSENT_OK ? XA_OK : said(&p->branch.said, rc == ASSENT_CORRUPT ? XA_HEURHAZ : XAER_RMFAIL);
 }

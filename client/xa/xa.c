@@ -287,7 +287,7 @@ static void move(struct member *m, enum stage stage)
 }
 
 /* Let the branches of one stage do one thing, all at the same time.  Those that have done it
- * move on, those whose connection is lost are GONE, and the first error is returned. */
+ * move on, those whose connection is lost are GONE, and the first error is returned, or any ASSENT_CORRUPT. */
 static int act(struct assent_xa *xa, enum stage from, enum xa_act what, enum stage to)
 {
     int sent[ASSENT_XA_BRANCHES_MAX] = {0}, first = ASSENT_OK;
@@ -299,7 +299,7 @@ static int act(struct assent_xa *xa, enum stage from, enum xa_act what, enum sta
         if (m->stage != from)
             continue;
         int rc = sent[i] == ASSENT_OK ? m->driver->result(&m->db, what) : sent[i];
-        if (rc != ASSENT_OK && first == ASSENT_OK)
+        if (rc == ASSENT_CORRUPT || (rc != ASSENT_OK && first == ASSENT_OK))
             first = complain(xa, m, rc);
         if (rc == ASSENT_OK || rc == ASSENT_UNREACHABLE)
             move(m, rc == ASSENT_OK ? to : GONE);
@@ -307,13 +307,14 @@ static int act(struct assent_xa *xa, enum stage from, enum xa_act what, enum sta
     return first;
 }
 
-/* What goes wrong here changes no outcome, so the detail stays. */
+/* What goes wrong here changes no outcome, so the detail stays, unless a part is committed. */
 static int act_quietly(struct assent_xa *xa, enum stage from, enum xa_act what, enum stage to)
 {
     char detail[sizeof xa->detail];
     memcpy(detail, xa->detail, sizeof detail);
     int rc = act(xa, from, what, to);
-    memcpy(xa->detail, detail, sizeof detail);
+    if (rc != ASSENT_CORRUPT)
+        memcpy(xa->detail, detail, sizeof detail);
     return rc;
 }
 
@@ -329,23 +330,16 @@ static int finish(struct assent_xa *xa, int rc)
     return rc;
 }
 
-/* Roll back everywhere because of `why`, which is returned unless the program has committed a branch.  The
+/* Roll back everywhere because of `why`, which is returned unless a part of the work stays.  The
  * locks go first: the cluster may be slow to answer. */
 static int undo(struct assent_xa *xa, int why)
 {
-    (void)act_quietly(xa, PREPARED, XA_ACT_ROLLBACK_PREPARED, ENDED);
-    int rc = why;
-    for (uint32_t i = 0; i < xa->n; i++) {
-        struct member *m = &xa->members[i];
-        if (m->stage != AT_WORK && m->stage != READ)
-            continue;
-        const int sent = m->driver->send(&m->db, XA_ACT_ROLLBACK);
-        if ((sent == ASSENT_OK ? m->driver->result(&m->db, XA_ACT_ROLLBACK) : sent) == ASSENT_CORRUPT)
-            rc = complain(xa, m, ASSENT_CORRUPT);
-    }
+    bool is_partial = act_quietly(xa, PREPARED, XA_ACT_ROLLBACK_PREPARED, ENDED) == ASSENT_CORRUPT;
+    is_partial |= act_quietly(xa, AT_WORK, XA_ACT_ROLLBACK, ENDED) == ASSENT_CORRUPT;
+    is_partial |= act_quietly(xa, READ, XA_ACT_ROLLBACK, ENDED) == ASSENT_CORRUPT;
     if (xa->told && why != ASSENT_TXN_DECIDED)
         assent_xa_coordinator_rollback(xa->client, xa->xid, "a branch failed");
-    return finish(xa, rc);
+    return finish(xa, is_partial ? ASSENT_CORRUPT : why);
 }
 
 /* The writers have committed.  A branch that has written through a foreign table counts as a reader, and

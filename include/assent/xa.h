@@ -27,8 +27,9 @@
  *   ASSENT_OK               It is done.
  *   ASSENT_UNKNOWN_OUTCOME  Only assent_xa_commit() returns this: see there.
  *   ASSENT_CORRUPT          A part may be committed: the program has committed a branch by itself,
- *                           the commit of a branch that counted as a reader has failed, or a
- *                           database has lost its prepared branch.
+ *                           a rollback has left writes to a table such as MyISAM, the commit of a
+ *                           branch that counted as a reader has failed, or a database has lost its
+ *                           prepared branch.
  *   any other code          After assent_xa_commit(): everything is rolled back.  After another
  *                           function: it changed nothing, and the transaction goes on.  If the
  *                           database refused, the codes are those of assent/guard.h.
@@ -128,7 +129,7 @@ int assent_xa_mariadb_join(struct assent_xa *xa, const char *resource, const cha
 int assent_xa_commit(struct assent_xa *xa);
 /* Roll back the work of all branches.  ASSENT_OK also if a connection is lost, because the
  * database then does it by itself.  ASSENT_INVALID if no transaction is open, or the outcome of
- * its commit is not known.  ASSENT_CORRUPT if the program has committed a branch by itself.  A
+ * its commit is not known.  ASSENT_CORRUPT if a part of the work may stay: see above.  A
  * connection to MariaDB with unread results is shut down, because it accepts no rollback. */
 int assent_xa_rollback(struct assent_xa *xa);
 

@@ -327,6 +327,17 @@ static void a_wrong_open_string_is_named(void **state)
     }
 }
 
+static void a_write_that_no_rollback_undoes_is_a_hazard(void **state)
+{
+    (void)state;
+    (void)my_number(my, "create table kept (n int) engine = MyISAM");
+    move_money();
+    (void)my_number(own_my(), "insert into kept values (1)");
+    assert_int_equal(tx_rollback(), TX_HAZARD);
+    assert_non_null(strstr(assent_tx_detail(), "MyISAM"));
+    assert_balances(1000, 1000);
+}
+
 /* ---- */
 
 static int fresh(void **state)
@@ -387,6 +398,7 @@ int main(int argc, char **argv)
         CLAIM(a_lost_connection_is_replaced),
         CLAIM(the_branch_of_another_session_is_committed_once_that_has_ended),
         CLAIM(a_wrong_open_string_is_named),
+        CLAIM(a_write_that_no_rollback_undoes_is_a_hazard),
     };
     int failures = cmocka_run_group_tests(tests, NULL, NULL);
     PQfinish(pg);

@@ -200,6 +200,24 @@ static void a_program_may_reconnect_before_its_rollback(void **state)
     assert_balances(1000, 1000);
 }
 
+static void a_write_that_no_rollback_undoes_is_reported(void **state)
+{
+    (void)state;
+    (void)my_number(my, "create table kept (n int) engine = MyISAM");
+    for (int is_prepared = 0; is_prepared < 2; is_prepared++) {
+        move_money();
+        (void)my_number(my, "insert into kept values (1)");
+        (void)pq_number(pg, "insert into late values (1), (1)");
+        assert_int_equal(is_prepared ? assent_xa_commit(xa) : assent_xa_rollback(xa), ASSENT_CORRUPT);
+        assert_non_null(strstr(assent_xa_detail(xa), "MyISAM"));
+        assert_free();
+    }
+    move_money();
+    (void)my_number(my, "/*M! create temporary table scratch as select * from kept */");
+    assert_int_equal(assent_xa_rollback(xa), ASSENT_OK);
+    assert_balances(1000, 1000);
+}
+
 int run_misuse_tests(void)
 {
     const struct CMUnitTest tests[] = {
@@ -214,6 +232,7 @@ int run_misuse_tests(void)
         CLAIM(nothing_is_written_after_a_rollback_of_the_program),
         CLAIM(a_commit_of_the_program_is_reported_behind_a_pooler),
         CLAIM(a_program_may_reconnect_before_its_rollback),
+        CLAIM(a_write_that_no_rollback_undoes_is_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
