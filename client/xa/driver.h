@@ -42,6 +42,7 @@ struct xa_kept {
     /* The resource that check() has accepted for this connection, and the connection's session. */
     char checked[PREPARED_PART_BYTES_MAX + 1];
     unsigned long checked_session;
+    char role[64]; /* PostgreSQL: the only role whose branches the cluster can finish; "": any */
 };
 
 struct xa_branch {

@@ -107,13 +107,15 @@ static int ended_if_serializable(struct xa_branch *b, const char *isolation, enu
 
 /* Columns: number of the transaction, null without writes; level of isolation; whether a guard row can be
  * written (a refused insert would cost the branch, so the rights are asked for before); what tells the
- * first one without a statement; the start of the server and of the transaction; whether it is intact. */
+ * first one without a statement; the start of the server and of the transaction; whether it is intact;
+ * the role. */
 static const char vote_sql[] =
     "select pg_current_xact_id_if_assigned()::text, current_setting('transaction_isolation'), "
     "coalesce(has_table_privilege(to_regclass($1), 'select') and has_table_privilege(to_regclass($1), "
     "'insert') and has_table_privilege(to_regclass($1), 'update'), false), "
     "'pg_catalog.pg_current_xact_id_if_assigned()'::regprocedure::oid, "
-    "concat(extract(epoch from pg_postmaster_start_time()), ' ', extract(epoch from now())), " IS_INTACT;
+    "concat(extract(epoch from pg_postmaster_start_time()), ' ', extract(epoch from now())), " IS_INTACT
+    ", current_user";
 
 static int vote_ask(struct xa_branch *b, enum xa_vote *vote)
 {
@@ -129,6 +131,8 @@ static int vote_ask(struct xa_branch *b, enum xa_vote *vote)
         snprintf(b->began, sizeof b->began, "%s", PQgetvalue(answer, 0, 4));
         b->guarded = PQgetvalue(answer, 0, 2)[0] == 't';
         b->kept.function = (uint32_t)strtoul(PQgetvalue(answer, 0, 3), NULL, 10);
+        if (b->kept.role[0] != '\0' && strcmp(b->kept.role, PQgetvalue(answer, 0, 6)) != 0)
+            b->kept.checked[0] = '\0';
     }
     PQclear(answer);
     return rc;
@@ -171,7 +175,8 @@ static const char obstacle_sql[] =
     "pg_roles where rolname = $1::text and rolsuper) then format('the cluster logs in as %I and cannot "
     "finish a "
     "branch of the role %I: connect as the former, or use SET ROLE', $1::text, current_user) end, "
-    "has_function_privilege('pg_catalog.pg_control_system()', 'execute')";
+    "has_function_privilege('pg_catalog.pg_control_system()', 'execute'), "
+    "(select rolname from pg_roles where rolname = $1::text and not rolsuper)";
 static const char location_sql[] =
     "select system_identifier || ':' || oid from pg_control_system(), pg_database "
     "where datname = current_database()";
@@ -190,6 +195,7 @@ static int pq_check(struct xa_branch *b, const struct xa_resource *resource)
 {
     const char *const values[] = {resource->role, resource->database};
     PGresult *answer;
+    b->kept.role[0] = '\0';
     if (resource->role[0] == '\0')
         return ASSENT_OK;
     int rc = run(b, obstacle_sql, 2, values, &answer);
@@ -197,6 +203,8 @@ static int pq_check(struct xa_branch *b, const struct xa_resource *resource)
         rc = refused(b, ASSENT_INVALID, PQgetvalue(answer, 0, 0));
     else if (rc == ASSENT_OK && resource->location[0] != '\0' && PQgetvalue(answer, 0, 1)[0] == 't')
         rc = check_location(b, resource->location);
+    if (rc == ASSENT_OK)
+        snprintf(b->kept.role, sizeof b->kept.role, "%s", PQgetvalue(answer, 0, 2));
     PQclear(answer);
     return rc;
 }
@@ -232,19 +240,26 @@ static bool writes_row(const struct xa_branch *b, enum xa_act act)
 }
 
 /* The xid is new, so only a tombstone can be there before.  The text ends where the statement of the act
- * begins.  The insert fails in any other transaction, because its state is no number. */
-static int row_write(struct xa_branch *b, char *sql, size_t size)
+ * begins.  The insert fails in any other transaction, because its state is no number, and under the wrong
+ * role, because it is too large. */
+static int row_write(struct xa_branch *b, enum xa_act act, char *sql, size_t size)
 {
-    char *xid = PQescapeLiteral(b->conn, b->call.gid, strlen(b->call.gid));
+    const bool needs_role = act == XA_ACT_PREPARE && b->kept.role[0] != '\0';
+    char *role = PQescapeLiteral(b->conn, b->kept.role, strlen(b->kept.role));
     char *branch = PQescapeLiteral(b->conn, b->call.branch, strlen(b->call.branch));
     int n =
-        xid == NULL || branch == NULL
+        role == NULL || branch == NULL
             ? -1
-            : snprintf(sql, size,
-                       GUARD_SQL_INSERT("%s", "%s", "%s",
-                                        "(case when " IS_INTACT " then '%d' else 'x' end)::int", "%llu") "; ",
-                       b->call.table, xid, branch, ASSENT_GUARD_TRIED, (unsigned long long)b->call.token);
-    PQfreemem(xid);
+            : snprintf(
+                  sql, size,
+                  GUARD_SQL_INSERT(
+                      "%s", "'%s'", "%s",
+                      "(case when " IS_INTACT
+                      " is not true then 'x' when current_user = %s then '%d' else '99999' end)::smallint",
+                      "%llu") "; ",
+                  b->call.table, b->call.gid, branch, needs_role ? role : "current_user", ASSENT_GUARD_TRIED,
+                  (unsigned long long)b->call.token);
+    PQfreemem(role);
     PQfreemem(branch);
     return n;
 }
@@ -254,6 +269,9 @@ static int row_failed(struct xa_branch *b, int rc)
     b->kept.table = false;                      /* the next branch looks again */
     if (strcmp(b->said.sqlstate, "22P02") == 0) /* not a number */
         return refused(b, ASSENT_INVALID, ENDED_EARLY);
+    if (strcmp(b->said.sqlstate, "22003") == 0) /* out of range */
+        return refused(b, ASSENT_INVALID,
+                       "the role has changed, so the cluster cannot finish a branch of it");
     if (rc == ASSENT_EXISTS)
         return refused(b, ASSENT_TXN_DECIDED, XA_GIVEN_UP);
     return (rc == ASSENT_NOT_FOUND || rc == ASSENT_FOREIGN) && !b->table_required ? ASSENT_BUSY : rc;
@@ -282,13 +300,13 @@ static int roll_back(struct xa_branch *b)
 
 static int pq_send(struct xa_branch *b, enum xa_act act)
 {
-    char sql[ASSENT_GUARD_TABLE_MAX + 4 * ASSENT_GUARD_ID_BYTES_MAX + PREPARED_BYTES_MAX + 288];
+    char sql[ASSENT_GUARD_TABLE_MAX + 4 * ASSENT_GUARD_ID_BYTES_MAX + PREPARED_BYTES_MAX + 384];
     int row = 0;
     memset(&b->said, 0, sizeof b->said);
     if (act == XA_ACT_ROLLBACK)
         return roll_back(b);
     b->is_ending = true;
-    if (writes_row(b, act) && (row = row_write(b, sql, sizeof sql)) < 0)
+    if (writes_row(b, act) && (row = row_write(b, act, sql, sizeof sql)) < 0)
         return assent_guard_pq_error(b->conn, NULL, &b->said);
     if (acts[act].named)
         snprintf(sql + row, sizeof sql - (size_t)row, "%s '%s'", acts[act].sql, b->name.gid);

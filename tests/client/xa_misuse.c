@@ -218,6 +218,27 @@ static void a_write_that_no_rollback_undoes_is_reported(void **state)
     assert_balances(1000, 1000);
 }
 
+static void a_role_that_changes_later_is_refused(void **state)
+{
+    (void)state;
+    (void)pq_number(pg, "create role clerk; grant all on account, assent_branch to clerk");
+    cluster.resource = (struct xa_resource){"clerk", "postgres", "", ""};
+    for (int i = 0; i < 6; i++) { /* the first refusal comes with the guard row, the second with the vote */
+        (void)pq_number(pg, i == 2 || i == 3 ? "reset role" : "set role clerk");
+        move_money();
+        assert_int_equal(assent_xa_commit(xa), i == 2 || i == 3 ? ASSENT_INVALID : ASSENT_OK);
+        assert_true((i != 2 && i != 3) || strstr(assent_xa_detail(xa), "cannot finish a branch") != NULL);
+    }
+    (void)pq_number(pg, "reset role");
+    assert_balances(960, 1040);
+    /* One phase needs no cluster. */
+    assert_int_equal(assent_xa_begin(xa), ASSENT_OK);
+    assert_int_equal(assent_xa_pq_join(xa, "bank-a", NULL, pg), ASSENT_OK);
+    (void)pq_number(pg, "update account set balance = 1");
+    assert_int_equal(assent_xa_commit(xa), ASSENT_OK);
+    assert_free();
+}
+
 int run_misuse_tests(void)
 {
     const struct CMUnitTest tests[] = {
@@ -233,6 +254,7 @@ int run_misuse_tests(void)
         CLAIM(a_commit_of_the_program_is_reported_behind_a_pooler),
         CLAIM(a_program_may_reconnect_before_its_rollback),
         CLAIM(a_write_that_no_rollback_undoes_is_reported),
+        CLAIM(a_role_that_changes_later_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
