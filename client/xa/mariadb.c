@@ -127,21 +127,25 @@ static bool has_status(const struct xa_branch *b, unsigned flag)
     return mariadb_get_infov(b->conn, MARIADB_CONNECTION_SERVER_STATUS, &status) == 0 && (status & flag) != 0;
 }
 
+/* Until XA START has run, MYSQL_OPT_RECONNECT may replace a lost session. */
 static int mariadb_start(struct xa_branch *b)
 {
-    if (has_status(b, SERVER_STATUS_IN_TRANS) && mysql_errno(b->conn) != 0) /* an error carries no status */
-        (void)mysql_query(b->conn, "do 0");
+    /* An error carries no status. */
+    if (has_status(b, SERVER_STATUS_IN_TRANS) && mysql_errno(b->conn) != 0 &&
+        run(b, "do 0", 4) == ASSENT_UNREACHABLE && has_status(b, SERVER_STATUS_IN_TRANS))
+        return ASSENT_UNREACHABLE;
     if (has_status(b, SERVER_STATUS_IN_TRANS))
         return refused(b, ASSENT_INVALID, "the connection has a transaction already");
-    set_reconnect(b, 0, &b->reconnect);
     /* Counting costs the server more than the branch does, so it is left out where it was not needed
      * the last time. */
     b->counted = !b->kept.wrote;
     int rc = b->counted ? written(b, &b->written) : ASSENT_OK;
+    const unsigned long session = mysql_thread_id(b->conn);
     if (rc == ASSENT_OK)
         rc = run_named(b, "xa start");
-    if (rc != ASSENT_OK)
-        set_reconnect(b, (my_bool)b->reconnect, NULL);
+    b->counted &= mysql_thread_id(b->conn) == session;
+    if (rc == ASSENT_OK)
+        set_reconnect(b, 0, &b->reconnect);
     return rc;
 }
 

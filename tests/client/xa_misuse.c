@@ -1,6 +1,8 @@
 /* Programs that break a rule of libassent-xa, or leave a connection in an unusual state. */
+#include <stdio.h>
 #include <string.h>
 
+#include "patience.h"
 #include "skip.h"
 #include "xa_cluster.h"
 #include "xa_fixture.h"
@@ -239,6 +241,40 @@ static void a_role_that_changes_later_is_refused(void **state)
     assert_free();
 }
 
+static void kill_session(void)
+{
+    char sql[128];
+    snprintf(sql, sizeof sql, "kill %lu", mysql_thread_id(my));
+    (void)my_number(my_other, sql);
+    snprintf(sql, sizeof sql, "select count(*) from information_schema.processlist where id = %lu",
+             mysql_thread_id(my));
+    wait_until(my_number(my_other, sql) == 0);
+}
+
+static void a_join_on_a_killed_connection_reconnects_or_says_so(void **state)
+{
+    char sql[64];
+    const my_bool on = 1;
+    (void)state;
+    move_money();
+    kill_session();
+    assert_int_equal(assent_xa_rollback(xa), ASSENT_OK);
+    snprintf(sql, sizeof sql, "select pg_terminate_backend(%d, 10000)", PQbackendPID(pg));
+    (void)pq_number(pg_other, sql);
+    assert_int_equal(assent_xa_begin(xa), ASSENT_OK);
+    assert_int_equal(assent_xa_pq_join(xa, "bank-a", NULL, pg), ASSENT_UNREACHABLE);
+    assert_int_equal(assent_xa_mariadb_join(xa, "bank-b", NULL, my), ASSENT_UNREACHABLE);
+    assert_int_equal(assent_xa_rollback(xa), ASSENT_OK);
+    PQreset(pg);
+    assert_int_equal(mysql_optionsv(my, MYSQL_OPT_RECONNECT, &on), 0);
+    for (int i = 0; i < 3; i++) {
+        move_money();
+        assert_int_equal(assent_xa_commit(xa), ASSENT_OK);
+        kill_session();
+    }
+    assert_balances(970, 1030);
+}
+
 int run_misuse_tests(void)
 {
     const struct CMUnitTest tests[] = {
@@ -255,6 +291,7 @@ int run_misuse_tests(void)
         CLAIM(a_program_may_reconnect_before_its_rollback),
         CLAIM(a_write_that_no_rollback_undoes_is_reported),
         CLAIM(a_role_that_changes_later_is_refused),
+        CLAIM(a_join_on_a_killed_connection_reconnects_or_says_so),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
