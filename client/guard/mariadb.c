@@ -140,6 +140,7 @@ static uint64_t hash_text(uint64_t hash, const char *text)
     return hash * UINT64_C(0x100000001b3);
 }
 
+#define LACKS_KEY  "lacks its unique key, as after a copy or partitioning by time: add it"
 #define DELIMITERS "`\"(), \n"
 
 /* `columns` is the rest of a line that defines a key.  `name` ends at a delimiter. */
@@ -191,41 +192,79 @@ static const char *find_defect(const char *definition, const char *column)
     for (size_t i = 0; i < sizeof engines / sizeof engines[0]; i++)
         if (strstr(definition, engines[i]) != NULL)
             return "has an engine without transactions: convert it to InnoDB";
-    return has_key(definition, column)
-               ? NULL
-               : "lacks its unique key, as after a copy or partitioning by time: add it";
+    return has_key(definition, column) ? NULL : LACKS_KEY;
 }
 
-/* On MySQL, SHOW INDEX and information_schema would take the snapshot before the row is locked.  The tables
- * that have passed are remembered by a hash; one that is displaced is only checked again.  Some SQL modes hide
- * the engine. */
-static int check_table(MYSQL *conn, const char *table, const char *column, struct assent_guard_result *result)
+/* `*rows` stays NULL without the privilege.  MySQL's mode ANSI hides the engine, and cannot be changed for one
+ * statement. */
+static int show_table(MYSQL *conn, const char *table, MYSQL_RES **rows, struct assent_guard_result *result)
 {
-    static _Atomic uint64_t passed[KEYED_TABLES];
-    const uint64_t hash = hash_text(
-        hash_text(hash_text(hash_text(conn->port, conn->host), conn->unix_socket), conn->db), table);
     char sql[ASSENT_GUARD_TABLE_MAX + 64];
     struct assent_guard_result trial = *result;
+    snprintf(sql, sizeof sql, "/*M! set statement sql_mode = 0 for */ show create table %s", table);
+    int rc = run(conn, sql, rows, &trial);
+    MYSQL_ROW row = rc == ASSENT_OK && mysql_num_fields(*rows) == 2 ? mysql_fetch_row(*rows) : NULL;
+    if (row != NULL && strstr(row[1], "\n) ENGINE=") == NULL &&
+        (rc = run(conn, "set @assent_mode = @@sql_mode, sql_mode = ''", NULL, &trial)) == ASSENT_OK) {
+        mysql_free_result(*rows);
+        *rows = NULL;
+        rc = run(conn, sql, rows, &trial);
+        if (mysql_query(conn, "set sql_mode = @assent_mode") != 0)
+            rc = assent_guard_mariadb_error(conn, &trial);
+    } else if (row != NULL) {
+        mysql_data_seek(*rows, 0);
+    }
+    if (rc == ASSENT_OK || trial.native == ER_TABLEACCESS_DENIED_ERROR)
+        return ASSENT_OK;
+    *result = trial;
+    return rc;
+}
+
+/* The tables that have passed are remembered by a hash; one that is displaced is only checked again. */
+static _Atomic uint64_t passed[KEYED_TABLES];
+
+static int report_defect(const char *table, const char *defect, struct assent_guard_result *result)
+{
+    snprintf(result->detail, sizeof result->detail, "the table %s %s", table, defect);
+    return ASSENT_CORRUPT;
+}
+
+/* On MySQL, SHOW INDEX and information_schema would take the snapshot before the row is locked.  If a view or
+ * missing privileges hide the definition, `*unchecked` is set to the table's hash for probe_key(). */
+static int check_table(MYSQL *conn, const char *table, const char *column, uint64_t *unchecked,
+                       struct assent_guard_result *result)
+{
+    const uint64_t hash = hash_text(
+        hash_text(hash_text(hash_text(conn->port, conn->host), conn->unix_socket), conn->db), table);
     MYSQL_RES *rows = NULL;
     if (passed[hash % KEYED_TABLES] == hash)
         return ASSENT_OK;
-    snprintf(sql, sizeof sql, "/*M! set statement sql_mode = 0 for */ show create table %s", table);
-    const int rc = run(conn, sql, &rows, &trial);
-    if (rc != ASSENT_OK &&
-        trial.native != ER_TABLEACCESS_DENIED_ERROR) { /* a view needs a further privilege */
-        *result = trial;
-        return rc;
-    }
+    int rc = show_table(conn, table, &rows, result);
     MYSQL_ROW row =
-        rc == ASSENT_OK && mysql_num_fields(rows) == 2 ? mysql_fetch_row(rows) : NULL; /* no view */
+        rc == ASSENT_OK && rows != NULL && mysql_num_fields(rows) == 2 ? mysql_fetch_row(rows) : NULL;
     const char *defect = row != NULL ? find_defect(row[1], column) : NULL;
+    if (defect != NULL)
+        rc = report_defect(table, defect, result);
+    else if (row != NULL)
+        passed[hash % KEYED_TABLES] = hash;
+    else
+        *unchecked = hash;
     mysql_free_result(rows);
-    if (defect != NULL) {
-        snprintf(result->detail, sizeof result->detail, "the table %s %s", table, defect);
-        return ASSENT_CORRUPT;
+    return rc;
+}
+
+/* `insert` repeats a row that exists, so it must fail. */
+static int probe_key(MYSQL *conn, const char *table, uint64_t hash, const char *insert,
+                     struct assent_guard_result *result)
+{
+    struct assent_guard_result trial = *result;
+    const int rc = run(conn, insert, NULL, &trial);
+    if (rc == ASSENT_EXISTS) {
+        passed[hash % KEYED_TABLES] = hash;
+        return ASSENT_OK;
     }
-    passed[hash % KEYED_TABLES] = hash;
-    return ASSENT_OK;
+    *result = trial;
+    return rc == ASSENT_OK ? report_defect(table, LACKS_KEY, result) : rc;
 }
 
 static int mariadb_insert(void *db, const struct assent_guard_barrier *row, bool *inserted,
@@ -240,9 +279,12 @@ static int mariadb_insert(void *db, const struct assent_guard_barrier *row, bool
              literal(t[2], row->branch), literal(t[3], row->op), literal(t[4], row->barrier_id),
              literal(t[5], row->reason));
     struct assent_guard_result trial = *result;
-    int rc = check_table(m->conn, row->table, "gid", &trial);
+    uint64_t unchecked = 0;
+    int rc = check_table(m->conn, row->table, "gid", &unchecked, &trial);
     if (rc == ASSENT_OK)
         rc = run(m->conn, sql, NULL, &trial);
+    if (rc == ASSENT_OK && unchecked != 0)
+        rc = probe_key(m->conn, row->table, unchecked, sql, &trial);
     *inserted = rc == ASSENT_OK;
     if (rc == ASSENT_EXISTS)
         return ASSENT_OK;
@@ -309,7 +351,8 @@ static int mariadb_put(void *db, const struct assent_guard_call *call, enum asse
     char sql[2048], limit[64], t[2][LITERAL_BYTES];
     const bool returns = mariadb_connection(m->conn);
     long calls = 0;
-    int rc = check_table(m->conn, branch_table(call), "xid", result);
+    uint64_t unchecked = 0;
+    int rc = check_table(m->conn, branch_table(call), "xid", &unchecked, result);
     if (rc != ASSENT_OK)
         return rc;
     snprintf(sql, sizeof sql, "%s" GUARD_SQL_MYSQL_PUT("%s", "%s", "%s", "%d", "%" PRIu64) "%s",
@@ -324,7 +367,11 @@ static int mariadb_put(void *db, const struct assent_guard_call *call, enum asse
     }
     rc = row_run(m->conn, sql, row, &calls, result);
     row->found = calls != 1;
-    return rc;
+    if (rc != ASSENT_OK || unchecked == 0)
+        return rc;
+    snprintf(sql, sizeof sql, GUARD_SQL_INSERT("%s", "%s", "%s", "%d", "0"), branch_table(call), t[0], t[1],
+             (int)state);
+    return probe_key(m->conn, branch_table(call), unchecked, sql, result);
 }
 
 static int mariadb_lock(void *db, const struct assent_guard_call *call, struct assent_guard_row *row,

@@ -142,7 +142,7 @@ static void a_table_without_transactions_is_refused(void **state)
                  "create table myisam_branch (xid varchar(64), branch varchar(64), state int, token bigint, "
                  "calls int default 1, primary key (xid, branch)) engine = MyISAM");
     assert_int_equal(assent_guard_call_init(&call, "tcc", "myisam", "01", "try"), ASSENT_OK);
-    exec_mariadb(conn, "/*M! set sql_mode = 'NO_TABLE_OPTIONS' */");
+    exec_mariadb(conn, "set sql_mode = 'ANSI' /*M! ',NO_TABLE_OPTIONS' */");
     for (int has_schema = 0; has_schema <= 1; has_schema++) {
         call.table = has_schema ? "guard.myisam_branch" : "myisam_branch";
         exec_mariadb(conn, "begin");
@@ -150,6 +150,7 @@ static void a_table_without_transactions_is_refused(void **state)
         assert_non_null(strstr(result.detail, "an engine without transactions"));
     }
     assert_int_equal(number_mariadb(conn, "select count(*) from myisam_branch"), 0);
+    assert_int_equal(number_mariadb(conn, "select find_in_set('ANSI', @@sql_mode) > 0"), 1);
     mysql_close(conn);
 }
 
@@ -281,6 +282,55 @@ static void the_session_keeps_its_lock_wait_timeout(void **state)
     mysql_close(holder);
 }
 
+static void a_hidden_table_without_its_key_is_refused(void **state)
+{
+    static const struct {
+        const char *branch, *barrier;
+        int rc;
+    } rows[] = {{"bare_branch_view", "bare_barrier_view", ASSENT_CORRUPT},
+                {"bare_branch", "bare_barrier", ASSENT_CORRUPT},
+                {"keyed_branch", "keyed_barrier", ASSENT_OK}};
+    static const char *const statements[] = {
+        "create table bare_branch as select * from assent_branch where false",
+        "create table bare_barrier as select * from dtm_barrier.barrier where false",
+        "create table keyed_branch like assent_branch",
+        "create table keyed_barrier like dtm_barrier.barrier",
+        "create view bare_branch_view as select * from bare_branch",
+        "create view bare_barrier_view as select * from bare_barrier",
+        "create user clerk@localhost"};
+    MYSQL *root = connect_mariadb(), *conn = mysql_init(NULL);
+    (void)state;
+    for (size_t i = 0; i < sizeof statements / sizeof statements[0]; i++)
+        exec_mariadb(root, statements[i]);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        char sql[512];
+        const char *branch = "(xid, branch, state, token, calls, update_time)";
+        const char *barrier = "(trans_type, gid, branch_id, op, barrier_id, reason)";
+        snprintf(sql, sizeof sql, "grant select %s, insert %s, update %s on %s to clerk@localhost", branch,
+                 branch, branch, rows[i].branch);
+        exec_mariadb(root, sql);
+        snprintf(sql, sizeof sql, "grant select %s, insert %s on %s to clerk@localhost", barrier, barrier,
+                 rows[i].barrier);
+        exec_mariadb(root, sql);
+    }
+    assert_non_null(mysql_real_connect(conn, NULL, "clerk", "", "guard", 0, server.socket, 0));
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct assent_guard_call call;
+        struct assent_guard_result result;
+        MYSQL *user = i == 0 ? root : conn;
+        assert_int_equal(assent_guard_call_init(&call, "tcc", "hidden", "01", "try"), ASSENT_OK);
+        exec_mariadb(user, "begin");
+        call.table = rows[i].branch;
+        assert_int_equal(assent_guard_mariadb_branch(user, &call, &result), rows[i].rc);
+        call.table = rows[i].barrier;
+        assert_int_equal(assent_guard_mariadb_enter(user, &call, &result), rows[i].rc);
+        assert_int_equal(result.verdict, rows[i].rc == ASSENT_OK ? ASSENT_GUARD_RUN : 0);
+        exec_mariadb(user, "rollback");
+    }
+    mysql_close(conn);
+    mysql_close(root);
+}
+
 int main(int argc, char **argv)
 {
     const struct guard_sql mariadb = {
@@ -310,7 +360,8 @@ int main(int argc, char **argv)
                                        cmocka_unit_test(the_status_of_the_transaction_comes_from_the_server),
                                        cmocka_unit_test(a_table_rebuilt_meanwhile_is_busy),
                                        cmocka_unit_test(the_session_keeps_its_lock_wait_timeout),
-                                       cmocka_unit_test(the_answer_is_right_within_an_old_snapshot)};
+                                       cmocka_unit_test(the_answer_is_right_within_an_old_snapshot),
+                                       cmocka_unit_test(a_hidden_table_without_its_key_is_refused)};
     guard_server_start(&server, my_kind(argc, argv));
     int failures = guard_sql_run(&mariadb);
     failures += cmocka_run_group_tests(tests, NULL, NULL);
