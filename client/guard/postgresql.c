@@ -302,6 +302,21 @@ static int schema_create(PGconn *conn, const char *table, struct assent_guard_re
     return run(conn, sql, 0, NULL, NULL, result);
 }
 
+/* The warning goes to the connection's notice processor, by default to stderr. */
+static void warn_of_hidden_table(PGconn *conn, const char *table)
+{
+    char sql[1024];
+    snprintf(sql, sizeof sql,
+             "do $$ declare other name; begin for other in select nspname from pg_catalog.pg_class c "
+             "join pg_catalog.pg_namespace n on n.oid = relnamespace where c.oid = to_regclass('%s') "
+             "and nspname <> current_schema() loop raise warning 'the new table %s hides that of the schema "
+             "%%, so the calls that it has recorded run again: unless each schema is a tenant, replace the "
+             "new table by the old one', other; end loop; end $$",
+             table, table);
+    if (strchr(table, '.') == NULL)
+        PQclear(PQexec(conn, sql));
+}
+
 static int tables_create(PGconn *conn, const char *barrier, const char *branch,
                          struct assent_guard_result *result)
 {
@@ -337,6 +352,8 @@ int assent_guard_pq_create(struct pg_conn *conn, const char *barrier, const char
         detail_set(result, pq_open(conn) ? "a transaction is open" : "bad name of a table");
         return ASSENT_INVALID;
     }
+    warn_of_hidden_table(conn, barrier);
+    warn_of_hidden_table(conn, branch);
     int rc = pq_begin(conn, 60 * 1000, result);
     if (rc != ASSENT_OK)
         return rc;

@@ -205,6 +205,26 @@ static void ids_do_not_depend_on_the_encoding_of_the_connection(void **state)
     PQfinish(first);
 }
 
+static void count_warning(void *count, const char *message)
+{
+    *(int *)count += strstr(message, "assent_branch hides that of the schema public") != NULL;
+}
+
+static void a_table_that_hides_another_causes_a_warning(void **state)
+{
+    struct assent_guard_result result;
+    int count = 0;
+    PGconn *conn = connect_pq();
+    (void)state;
+    (void)PQsetNoticeProcessor(conn, count_warning, &count);
+    exec_pq(conn, "create schema moved; set search_path = moved, public; set client_min_messages = warning");
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(create_pq(conn, NULL, NULL, &result), ASSENT_OK);
+        assert_int_equal(count, 1);
+    }
+    PQfinish(conn);
+}
+
 int main(void)
 {
     const struct guard_sql pq = {
@@ -230,7 +250,8 @@ int main(void)
                                        cmocka_unit_test(an_unread_result_does_not_hide_the_transaction),
                                        cmocka_unit_test(a_table_that_diverts_its_rows_is_refused),
                                        cmocka_unit_test(the_commit_is_not_asynchronous),
-                                       cmocka_unit_test(ids_do_not_depend_on_the_encoding_of_the_connection)};
+                                       cmocka_unit_test(ids_do_not_depend_on_the_encoding_of_the_connection),
+                                       cmocka_unit_test(a_table_that_hides_another_causes_a_warning)};
     guard_server_start(&server, GUARD_SERVER_POSTGRESQL);
     int failures = guard_sql_run(&pq);
     failures += cmocka_run_group_tests(tests, NULL, NULL);
