@@ -15,7 +15,7 @@
 #define ASKS          3
 #define LIST_MS       3000 /* a program must start without the cluster, too */
 #define MARK_DIGITS   8    /* of the cluster's identity in a gtrid */
-#define LIST_BYTES    (ASSENT_TX_RESOURCES_MAX * (3 * TX_NAME_BYTES + 3) + 3)
+#define LIST_BYTES    (ASSENT_TX_RESOURCES_MAX * (3 * TX_NAME_BYTES + XA_LOCATION_BYTES + 6) + 3)
 
 static const char *const names[] = {[TX_VERDICT_COMMIT] = "commit", [TX_VERDICT_ROLLBACK] = "rollback"};
 
@@ -56,7 +56,7 @@ static bool may_resolve(const struct tx_manager *m, const char *gtrid, char deta
     return false;
 }
 
-/* A JSON list of the resources' names.  They are percent-encoded, because they need not be UTF-8. */
+/* A JSON list of the resources' names, and of their known locations after an `@`.  Names are percent-encoded, because they need not be UTF-8. */
 static void list_resources(const struct tx_manager *m, char json[LIST_BYTES])
 {
     size_t n = (size_t)snprintf(json, LIST_BYTES, "[");
@@ -68,6 +68,8 @@ static void list_resources(const struct tx_manager *m, char json[LIST_BYTES])
             n += (size_t)snprintf(json + n, LIST_BYTES - n, is_plain ? "%c" : "%%%02x", c);
         }
         json[n++] = '"';
+        if (m->resources[i].location[0] != '\0')
+            n += (size_t)snprintf(json + n, LIST_BYTES - n, ",\"@%s\"", m->resources[i].location);
     }
     snprintf(json + n, LIST_BYTES - n, "]");
 }

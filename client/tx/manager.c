@@ -124,6 +124,15 @@ bool assent_tx_replace_client(struct tx_manager *m, char detail[TX_DETAIL_BYTES]
     return is_open;
 }
 
+void assent_tx_locate_resources(struct tx_manager *m)
+{
+    pthread_mutex_lock(&lock);
+    for (int i = 0; !m->is_located && i < m->n; i++)
+        assent_xa_switch_locate(i, m->resources[i].location);
+    m->is_located = true;
+    pthread_mutex_unlock(&lock);
+}
+
 static struct tx_manager *make(char detail[TX_DETAIL_BYTES])
 {
     /* Every other failure writes its own reason. */

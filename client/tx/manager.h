@@ -8,6 +8,7 @@
 
 #include "assent/tx.h"
 #include "assent/xopen/xa.h"
+#include "client/xa/switch.h"
 #include "common/cluster_identity.h"
 
 #define TX_NAME_BYTES   64
@@ -23,6 +24,7 @@ struct tx_resource {
     char name[TX_NAME_BYTES + 1];
     char program[256]; /* "postgresql", "mariadb" or "library:symbol" */
     char info[MAXINFOSIZE];
+    char location[XA_LOCATION_BYTES]; /* empty: not known */
     const struct xa_switch_t *sw;
 };
 
@@ -33,6 +35,7 @@ struct tx_manager {
     int n;
     struct tx_resource resources[ASSENT_TX_RESOURCES_MAX]; /* the index is the rmid */
     struct assent_client *client;
+    bool is_located;
     pid_t pid; /* of the process that has opened the client */
 };
 
@@ -43,6 +46,8 @@ bool assent_tx_config(struct tx_manager *m, const char *text, char detail[TX_DET
  * Give each back once; the last one ends it. */
 struct tx_manager *assent_tx_manager(char detail[TX_DETAIL_BYTES]);
 void assent_tx_manager_release(void);
+/* Ask the calling thread's connections which databases they lead to, unless that has been done. */
+void assent_tx_locate_resources(struct tx_manager *m);
 /* Give a child process a client of its own, unless it has one.  False: see `detail`. */
 bool assent_tx_replace_client(struct tx_manager *m, char detail[TX_DETAIL_BYTES]);
 

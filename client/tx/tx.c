@@ -88,6 +88,7 @@ int tx_open(void)
         munmap(tx.is_busy, sizeof *tx.is_busy);
         return TX_ERROR;
     }
+    assent_tx_locate_resources(tx.branches.manager);
     tx.when_return = TX_COMMIT_COMPLETED;
     tx.control = TX_UNCHAINED;
     tx.timeout = 0;

@@ -17,6 +17,9 @@
 #include "common/codec/prepared.h"
 
 #define XA_GIVEN_UP "the branch has been given up by the cluster"
+#define XA_PQ_LOCATION_SQL                                                                                   \
+    "select system_identifier || ':' || oid from pg_control_system(), pg_database "                          \
+    "where datname = current_database()"
 
 enum xa_vote {
     XA_WROTE,

@@ -177,14 +177,11 @@ static const char obstacle_sql[] =
     "branch of the role %I: connect as the former, or use SET ROLE', $1::text, current_user) end, "
     "has_function_privilege('pg_catalog.pg_control_system()', 'execute'), "
     "(select rolname from pg_roles where rolname = $1::text and not rolsuper)";
-static const char location_sql[] =
-    "select system_identifier || ':' || oid from pg_control_system(), pg_database "
-    "where datname = current_database()";
 
 static int check_location(struct xa_branch *b, const char *location)
 {
     PGresult *answer;
-    int rc = run(b, location_sql, 0, NULL, &answer);
+    int rc = run(b, XA_PQ_LOCATION_SQL, 0, NULL, &answer);
     if (rc == ASSENT_OK && strcmp(PQgetvalue(answer, 0, 0), location) != 0)
         rc = refused(b, ASSENT_INVALID, "the connection is to another server than the resource");
     PQclear(answer);

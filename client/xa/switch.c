@@ -59,6 +59,13 @@ void *assent_xa_switch_connection(const struct xa_kind *kind, int rmid)
     return p != NULL && p->kind == kind ? p->branch.conn : NULL;
 }
 
+void assent_xa_switch_locate(int rmid, char out[XA_LOCATION_BYTES])
+{
+    const struct place *p = place_of(rmid);
+    if (p != NULL)
+        p->kind->locate(p->branch.conn, out);
+}
+
 /* ---- open, close ---- */
 
 int assent_xa_switch_open(const struct xa_kind *kind, const char *info, int rmid, long flags)

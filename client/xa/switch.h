@@ -11,6 +11,8 @@
  * "assent:" alone, so it leaves these to the application. */
 #define XA_SWITCH_PREFIX "assent-tx:"
 
+#define XA_LOCATION_BYTES 33
+
 /* A kind of database. */
 struct xa_kind {
     const struct xa_driver *driver;
@@ -18,6 +20,8 @@ struct xa_kind {
     void *(*connect)(const char *info, struct assent_guard_result *said);
     void (*disconnect)(void *conn);
     int (*get_socket)(void *conn);
+    /* Write what tells the database from others, of A-Z a-z 0-9 and `:`.  After an error `out` is unchanged. */
+    void (*locate)(void *conn, char out[XA_LOCATION_BYTES]);
     /* Call `found` for every prepared branch of libassent-tx in the database. */
     int (*prepared)(void *conn, struct assent_guard_result *said,
                     void (*found)(void *data, const char *gtrid, size_t gtrid_size, const char *bqual,
@@ -40,6 +44,8 @@ int assent_xa_switch_complete(int *handle, int *result, int rmid, long flags);
 
 /* The calling thread's connection; NULL: none of this kind. */
 void *assent_xa_switch_connection(const struct xa_kind *kind, int rmid);
+/* `out` is unchanged if the resource manager has a switch of another vendor. */
+void assent_xa_switch_locate(int rmid, char out[XA_LOCATION_BYTES]);
 /* What the database said when a function above last failed in this thread; "" if nothing. */
 const char *assent_xa_switch_detail(void);
 

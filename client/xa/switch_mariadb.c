@@ -68,6 +68,18 @@ static void maria_disconnect(void *conn)
     mysql_close(conn);
 }
 
+/* Prepared branches belong to the server, not to one of its databases. */
+static void maria_locate(void *conn, char out[XA_LOCATION_BYTES])
+{
+    const char *sql = mariadb_connection(conn) ? "select sha2(concat_ws(':', @@hostname, @@datadir), 256)"
+                                               : "select sha2(@@server_uuid, 256)";
+    MYSQL_RES *answer = mysql_query(conn, sql) == 0 ? mysql_store_result(conn) : NULL;
+    MYSQL_ROW row = answer != NULL ? mysql_fetch_row(answer) : NULL;
+    if (row != NULL && row[0] != NULL)
+        snprintf(out, XA_LOCATION_BYTES, "%s", row[0]);
+    mysql_free_result(answer);
+}
+
 /* Columns of XA RECOVER: formatID, gtrid_length, bqual_length, data. */
 static int maria_prepared(void *conn, struct assent_guard_result *said,
                           void (*found)(void *data, const char *gtrid, size_t gtrid_size, const char *bqual,
@@ -118,6 +130,7 @@ static const struct xa_kind mariadb_kind = {
     .connect = maria_connect,
     .disconnect = maria_disconnect,
     .get_socket = maria_get_socket,
+    .locate = maria_locate,
     .prepared = maria_prepared,
     .await_detach = await_detach,
 };

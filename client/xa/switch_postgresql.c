@@ -27,6 +27,14 @@ static int pq_get_socket(void *conn)
     return PQsocket(conn);
 }
 
+static void pq_locate(void *conn, char out[XA_LOCATION_BYTES])
+{
+    PGresult *answer = PQexec(conn, XA_PQ_LOCATION_SQL);
+    if (PQntuples(answer) == 1)
+        snprintf(out, XA_LOCATION_BYTES, "%s", PQgetvalue(answer, 0, 0));
+    PQclear(answer);
+}
+
 static int pq_prepared(void *conn, struct assent_guard_result *said,
                        void (*found)(void *data, const char *gtrid, size_t gtrid_size, const char *bqual,
                                      size_t bqual_size),
@@ -50,6 +58,7 @@ static const struct xa_kind pq_kind = {
     .connect = pq_connect,
     .disconnect = pq_disconnect,
     .get_socket = pq_get_socket,
+    .locate = pq_locate,
     .prepared = pq_prepared,
 };
 

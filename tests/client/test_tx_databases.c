@@ -18,6 +18,7 @@
 #include "assent/xopen/tx.h"
 #include "client/servers/guard_server.h"
 #include "client/servers/pooler.h"
+#include "client/tx/manager.h"
 #include "own_my.h"
 #include "own_pq.h"
 #include "patience.h"
@@ -338,6 +339,23 @@ static void a_write_that_no_rollback_undoes_is_a_hazard(void **state)
     assert_balances(1000, 1000);
 }
 
+static void each_database_has_a_location_of_its_own(void **state)
+{
+    char text[1024], detail[TX_DETAIL_BYTES];
+    (void)state;
+    snprintf(text, sizeof text,
+             "%s\nresource other postgresql host=%s user=guard dbname=template1\n"
+             "resource same postgresql user=guard host=%s dbname=postgres",
+             getenv("ASSENT_TX"), pq_server.socket, pq_server.socket);
+    setenv("ASSENT_TX", text, 1);
+    assert_int_equal(tx_open(), TX_OK);
+    const struct tx_resource *resources = assent_tx_manager(detail)->resources;
+    assent_tx_manager_release();
+    assert_int_equal(strlen(resources[1].location), XA_LOCATION_BYTES - 1);
+    assert_string_not_equal(resources[0].location, resources[2].location);
+    assert_string_equal(resources[0].location, resources[3].location);
+}
+
 /* ---- */
 
 static int fresh(void **state)
@@ -399,6 +417,7 @@ int main(int argc, char **argv)
         CLAIM(the_branch_of_another_session_is_committed_once_that_has_ended),
         CLAIM(a_wrong_open_string_is_named),
         CLAIM(a_write_that_no_rollback_undoes_is_a_hazard),
+        CLAIM(each_database_has_a_location_of_its_own),
     };
     int failures = cmocka_run_group_tests(tests, NULL, NULL);
     PQfinish(pg);
