@@ -460,9 +460,12 @@ static int own_end(const struct assent_guard_store *store, void *db, int rc,
     return rc;
 }
 
-static int own_begin(const struct assent_guard_store *store, void *db, uint32_t wait_ms,
-                     struct assent_guard_result *result)
+static int own_begin(const struct assent_guard_store *store, void *db, const struct assent_guard_call *call,
+                     uint32_t wait_ms, struct assent_guard_result *result)
 {
+    const int rc = branch_check(call, result);
+    if (rc != ASSENT_OK)
+        return rc;
     if (wait_ms == 0 || store->open(db)) {
         snprintf(result->detail, sizeof result->detail, "%s",
                  wait_ms == 0 ? "wait_ms is 0" : "a transaction is open");
@@ -475,9 +478,7 @@ int assent_guard_outcome(const struct assent_guard_store *store, void *db,
                          const struct assent_guard_call *call, uint32_t wait_ms,
                          struct assent_guard_result *result)
 {
-    int rc = branch_check(call, result);
-    if (rc == ASSENT_OK)
-        rc = own_begin(store, db, wait_ms, result);
+    int rc = own_begin(store, db, call, wait_ms, result);
     if (rc != ASSENT_OK)
         return rc;
     struct scope_rows rows = {.store = store, .db = db, .call = call};
@@ -498,9 +499,7 @@ int assent_guard_prepared(const struct assent_guard_store *store, void *db,
                           const struct assent_guard_call *call, uint32_t wait_ms,
                           struct assent_guard_result *result)
 {
-    int rc = branch_check(call, result);
-    if (rc == ASSENT_OK)
-        rc = own_begin(store, db, wait_ms, result);
+    int rc = own_begin(store, db, call, wait_ms, result);
     if (rc != ASSENT_OK)
         return rc;
     const struct assent_guard_barrier row = {.table = call->table != NULL ? call->table

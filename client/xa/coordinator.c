@@ -46,6 +46,12 @@ static struct assent_request *create_query(const char *resource)
     return NULL;
 }
 
+static void copy_member(char *out, size_t size, const struct assent_reply *reply, const char *name)
+{
+    const struct assent_bytes text = assent_value_bytes(assent_value_get(reply->data, name));
+    snprintf(out, size, "%.*s", (int)text.size, text.size > 0 ? (const char *)text.base : "");
+}
+
 int assent_xa_coordinator_tag(struct assent_client *client, const char *resource, uint64_t *tag,
                               char detail[XA_DETAIL_BYTES])
 {
@@ -59,11 +65,10 @@ int assent_xa_coordinator_tag(struct assent_client *client, const char *resource
     }
     int rc = ask(client, create_query(resource), &reply, detail);
     if (rc == ASSENT_OK) {
-        const struct assent_value *v = assent_value_get(reply.data, "tag");
-        struct assent_bytes text = assent_value_bytes(v);
         char digits[24];
-        snprintf(digits, sizeof digits, "%.*s", (int)text.size, text.size > 0 ? (const char *)text.base : "");
-        *tag = text.size > 0 ? strtoull(digits, NULL, 16) : assent_value_uint(v);
+        copy_member(digits, sizeof digits, &reply, "tag");
+        *tag = digits[0] != '\0' ? strtoull(digits, NULL, 16)
+                                 : assent_value_uint(assent_value_get(reply.data, "tag"));
         if (*tag == 0) {
             snprintf(detail, XA_DETAIL_BYTES, "the cluster has no resources: register the databases first");
             rc = ASSENT_NOT_FOUND;
@@ -71,12 +76,6 @@ int assent_xa_coordinator_tag(struct assent_client *client, const char *resource
     }
     assent_reply_close(&reply);
     return rc;
-}
-
-static void copy_member(char *out, size_t size, const struct assent_reply *reply, const char *name)
-{
-    const struct assent_bytes text = assent_value_bytes(assent_value_get(reply->data, name));
-    snprintf(out, size, "%.*s", (int)text.size, text.size > 0 ? (const char *)text.base : "");
 }
 
 int assent_xa_coordinator_describe(struct assent_client *client, const char *resource,

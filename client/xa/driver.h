@@ -12,6 +12,8 @@
 #define CLIENT_XA_DRIVER_H
 
 #include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
 
 #include "assent/guard.h"
 #include "common/codec/prepared.h"
@@ -66,6 +68,13 @@ struct xa_branch {
     int reconnect; /* MariaDB: how the connection was set */
     struct assent_guard_result said;
 };
+
+static inline int refused(struct xa_branch *b, int code, const char *why)
+{
+    memset(&b->said, 0, sizeof b->said);
+    snprintf(b->said.detail, sizeof b->said.detail, "%s", why);
+    return code;
+}
 
 struct xa_resource;
 

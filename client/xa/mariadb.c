@@ -32,13 +32,6 @@ static const struct {
 
 #define SQL_BYTES (4 * PREPARED_PART_BYTES_MAX + 96)
 
-static int refused(struct xa_branch *b, int code, const char *why)
-{
-    memset(&b->said, 0, sizeof b->said);
-    snprintf(b->said.detail, sizeof b->said.detail, "%s", why);
-    return code;
-}
-
 /* `X'..'`: no quoting rules, and the only form that is not a plain text. */
 static size_t put_hex(char *to, const char *bytes, size_t n)
 {

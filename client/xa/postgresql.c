@@ -48,13 +48,6 @@ static const struct {
     [XA_ACT_ROLLBACK_PREPARED] = {"rollback prepared", "ROLLBACK PREPARED", true},
 };
 
-static int refused(struct xa_branch *b, int code, const char *why)
-{
-    memset(&b->said, 0, sizeof b->said);
-    snprintf(b->said.detail, sizeof b->said.detail, "%s", why);
-    return code;
-}
-
 /* Run one statement with `n` values.  `*answer` is the caller's to clear. */
 static int run(struct xa_branch *b, const char *sql, int n, const char *const *values, PGresult **answer)
 {
