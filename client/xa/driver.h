@@ -47,7 +47,9 @@ struct xa_kept {
     /* The resource that check() has accepted for this connection, and the connection's session. */
     char checked[PREPARED_PART_BYTES_MAX + 1];
     unsigned long checked_session;
-    char role[64]; /* PostgreSQL: the only role whose branches the cluster can finish; "": any */
+    int backend;    /* PostgreSQL: the process id of the session */
+    bool can_fence; /* PostgreSQL: that session may be made read-only for a while */
+    char role[64];  /* PostgreSQL: the only role whose branches the cluster can finish; "": any */
 };
 
 struct xa_branch {
@@ -58,7 +60,6 @@ struct xa_branch {
     bool guarded;                  /* set by ready(): the guard row is written, or goes with the prepare */
     char number[24];               /* PostgreSQL's number of the transaction; "": none */
     char began[64];                /* PostgreSQL: when its server and the transaction began */
-    int backend;                   /* PostgreSQL: the process id at the start */
     bool is_fenced;                /* PostgreSQL: a rollback may leave the session read-only */
     bool is_ending;                /* PostgreSQL: the library has sent a commit or prepare */
     uint64_t written;              /* MariaDB: what the session had written at the start */

@@ -59,11 +59,26 @@ static int run(struct xa_branch *b, const char *sql, int n, const char *const *v
     return assent_guard_pq_error(b->conn, *answer, &b->said);
 }
 
-/* Servers before version 14 report neither setting. */
-static bool has_setting(const struct xa_branch *b, const char *name, const char *value)
+/* Servers before version 14 do not report it. */
+static bool reports_read_only(const struct xa_branch *b, const char *value)
 {
-    const char *reported = PQparameterStatus(b->conn, name);
+    const char *reported = PQparameterStatus(b->conn, READ_ONLY);
     return reported != NULL && strcmp(reported, value) == 0;
+}
+
+/* Once for each session: is it the program's own, and writable after a RESET? */
+static int check_session(struct xa_branch *b)
+{
+    PGresult *answer;
+    const int rc = run(b,
+                       "set local " READ_ONLY
+                       " to default; select pg_backend_pid() where current_setting('" READ_ONLY "') = 'off'",
+                       0, NULL, &answer);
+    b->kept.backend = rc == ASSENT_OK ? PQbackendPID(b->conn) : 0;
+    b->kept.can_fence =
+        PQntuples(answer) == 1 && strtol(PQgetvalue(answer, 0, 0), NULL, 10) == b->kept.backend;
+    PQclear(answer);
+    return rc;
 }
 
 static int pq_start(struct xa_branch *b)
@@ -73,15 +88,15 @@ static int pq_start(struct xa_branch *b)
     PGTransactionStatusType status = PQtransactionStatus(b->conn);
     if (status != PQTRANS_IDLE && status != PQTRANS_UNKNOWN)
         return refused(b, ASSENT_INVALID, "the connection has a transaction already");
-    b->backend = PQbackendPID(b->conn);
-    b->is_fenced = has_setting(b, READ_ONLY, "off") && has_setting(b, "in_hot_standby", "off");
+    int rc = b->kept.backend == PQbackendPID(b->conn) ? ASSENT_OK : check_session(b);
+    if (rc != ASSENT_OK)
+        return rc;
+    b->is_fenced = b->kept.can_fence && reports_read_only(b, "off");
     snprintf(sql, sizeof sql,
-             "begin; select set_config('assent.branch', '%s', false), "
-             "case pg_backend_pid() when %d then set_config('" READ_ONLY "', 'on', false) end; commit; "
-             "begin%s; set assent.branch = 0; set local assent.branch = 1",
-             b->name.gid, b->is_fenced ? b->backend : 0,
-             b->is_fenced ? " read write; set " READ_ONLY " = off" : "");
-    int rc = run(b, sql, 0, NULL, &answer);
+             "begin; set assent.branch = '%s'; %s; set assent.branch = 0; set local assent.branch = 1",
+             b->name.gid,
+             b->is_fenced ? "set " READ_ONLY " = on; commit and chain; reset " READ_ONLY : "commit; begin");
+    rc = run(b, sql, 0, NULL, &answer);
     PQclear(answer);
     return rc;
 }
@@ -229,26 +244,24 @@ static bool writes_row(const struct xa_branch *b, enum xa_act act)
     return b->late && (act == XA_ACT_PREPARE || act == XA_ACT_ONE_PHASE);
 }
 
+/* The insert fails in any other transaction, because its state is no number, and under the wrong role,
+ * because it is too large. */
+#define CHECKED_STATE                                                                                        \
+    "(case when " IS_INTACT " is not true then 'x' "                                                         \
+    "when current_user = %s then '%d' else '99999' end)::smallint"
+
 /* The xid is new, so only a tombstone can be there before.  The text ends where the statement of the act
- * begins.  The insert fails in any other transaction, because its state is no number, and under the wrong
- * role, because it is too large. */
+ * begins. */
 static int row_write(struct xa_branch *b, enum xa_act act, char *sql, size_t size)
 {
     const bool needs_role = act == XA_ACT_PREPARE && b->kept.role[0] != '\0';
     char *role = PQescapeLiteral(b->conn, b->kept.role, strlen(b->kept.role));
     char *branch = PQescapeLiteral(b->conn, b->call.branch, strlen(b->call.branch));
-    int n =
-        role == NULL || branch == NULL
-            ? -1
-            : snprintf(
-                  sql, size,
-                  GUARD_SQL_INSERT(
-                      "%s", "'%s'", "%s",
-                      "(case when " IS_INTACT
-                      " is not true then 'x' when current_user = %s then '%d' else '99999' end)::smallint",
-                      "%llu") "; ",
-                  b->call.table, b->call.gid, branch, needs_role ? role : "current_user", ASSENT_GUARD_TRIED,
-                  (unsigned long long)b->call.token);
+    int n = role == NULL || branch == NULL
+                ? -1
+                : snprintf(sql, size, GUARD_SQL_INSERT("%s", "'%s'", "%s", CHECKED_STATE, "%llu") "; ",
+                           b->call.table, b->call.gid, branch, needs_role ? role : "current_user",
+                           ASSENT_GUARD_TRIED, (unsigned long long)b->call.token);
     PQfreemem(role);
     PQfreemem(branch);
     return n;
@@ -273,7 +286,7 @@ static int roll_back(struct xa_branch *b)
 {
     PGresult *answer;
     const bool is_idle = PQtransactionStatus(b->conn) == PQTRANS_IDLE;
-    const bool is_same_session = PQbackendPID(b->conn) == b->backend; /* a lost one has rolled back */
+    const bool is_same_session = PQbackendPID(b->conn) == b->kept.backend; /* a lost one has rolled back */
     if (is_idle && b->is_ending)
         return ASSENT_OK;
     int rc = run(b, is_idle ? "select " MARK : "rollback; select " MARK, 0, NULL, &answer);
@@ -404,8 +417,8 @@ static int pq_outcome(struct xa_branch *b, bool *committed)
 
 static void pq_leave(struct xa_branch *b)
 {
-    if (b->is_fenced && has_setting(b, READ_ONLY, "on"))
-        PQclear(PQexec(b->conn, "set " READ_ONLY " = off"));
+    if (b->is_fenced && reports_read_only(b, "on"))
+        PQclear(PQexec(b->conn, "reset " READ_ONLY));
 }
 
 const struct xa_driver assent_xa_pq_driver = {

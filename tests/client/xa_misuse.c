@@ -169,11 +169,23 @@ static void nothing_is_written_after_a_rollback_of_the_program(void **state)
         assert_balances(1000, 1000);
         (void)pq_number(pg, "update account set balance = 1000");
     }
+    assert_int_equal(
+        pq_number(
+            pg, "select count(*) from pg_settings where source = 'session' and name ~ 'default.*read_only'"),
+        0);
     (void)pq_number(pg, "set default_transaction_read_only = on");
     join_both();
     assert_int_equal(pq_number(pg, "select current_setting('transaction_read_only')::bool::int"), 1);
     assert_int_equal(assent_xa_rollback(xa), ASSENT_OK);
     assert_string_equal(PQparameterStatus(pg, "default_transaction_read_only"), "on");
+    PGconn *overridden = PQsetdbLogin(PQhost(pg), NULL, "-c default_transaction_read_only=on", NULL,
+                                      "postgres", "guard", NULL);
+    PQfinish(pg);
+    pg = overridden;
+    (void)pq_number(pg, "set default_transaction_read_only = off");
+    move_money();
+    assert_int_equal(assent_xa_commit(xa), ASSENT_OK);
+    assert_string_equal(PQparameterStatus(pg, "default_transaction_read_only"), "off");
 }
 
 static void a_commit_of_the_program_is_reported_behind_a_pooler(void **state)
