@@ -195,8 +195,8 @@ static const char *find_defect(const char *definition, const char *column)
     return has_key(definition, column) ? NULL : LACKS_KEY;
 }
 
-/* `*rows` stays NULL without the privilege.  MySQL's mode ANSI hides the engine, and cannot be changed for one
- * statement. */
+/* `*rows` stays NULL without the privilege.  MySQL's mode ANSI hides the engine, and cannot be changed for
+ * one statement. */
 static int show_table(MYSQL *conn, const char *table, MYSQL_RES **rows, struct assent_guard_result *result)
 {
     char sql[ASSENT_GUARD_TABLE_MAX + 64];

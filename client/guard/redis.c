@@ -20,14 +20,15 @@
     "local said = run()\n"                                                                                   \
     "return type(said) == 'table' and said or said .. ' ' .. ARGV[#ARGV]\n"
 #define ARGUMENTS_MAX 16
-/* Errors are those of redis.error_reply() and redis.pcall().  The last argument but one is classify_false(). */
+/* Errors are those of redis.error_reply() and redis.pcall().  The last argument but one is
+ * classify_false(). */
 #define READ_EFFECT                                                                                          \
     "if type(said) == 'table' and said.err then return said end\n"                                           \
     "if said == false then said = ARGV[#ARGV - 1] end\n"
 
-/* KEYS: own row, origin's row, the caller's key, own row of earlier releases.  ARGV: "1" if there is an origin,
- * ttl, the caller's argument, own mark.  An undo without its forward call leaves both rows, so that the forward call
- * finds `rollback`. */
+/* KEYS: own row, origin's row, the caller's key, own row of earlier releases.  ARGV: "1" if there is an
+ * origin, ttl, the caller's argument, own mark.  An undo without its forward call leaves both rows, so that
+ * the forward call finds `rollback`. */
 static const char script_head[] =
     "local own = redis.call('GET', KEYS[1]) or KEYS[4] ~= KEYS[1] and redis.call('GET', KEYS[4])\n"
     "if own == 'rollback' then return 'LATE' end\n"
@@ -63,8 +64,8 @@ static const char prepared_script[] = "local own = redis.call('GET', KEYS[1])\n"
 /* The guard row, found by the rules of scope.c.  KEYS: the plain row, the scoped row (the same for a
  * call without a scope), the caller's key.  ARGV: class (0 try, 1 confirm, 2 cancel), token, ttl (0:
  * none), the token of the begin, the owner, the caller's argument, then the verdicts for a row in
- * state 1, 2, 3 and 4, and the attempt.  Tokens are compared as decimal texts, because Lua's numbers are exact
- * up to 2^53 only.
+ * state 1, 2, 3 and 4, and the attempt.  Tokens are compared as decimal texts, because Lua's numbers are
+ * exact up to 2^53 only.
  *
  * Ids with a colon can give two branches the same plain key.  Such a row names its owner, the branch, and any
  * other branch appends its name to the key.
@@ -226,8 +227,8 @@ static int verdict_of(const char *word, struct assent_guard_result *result)
     return ASSENT_PROTOCOL;
 }
 
-/* What an effect means by false.  A successful command such as GETSET returns it too, and a second phase cannot
- * refuse, so there it means that nothing was left to do. */
+/* What an effect means by false.  A successful command such as GETSET returns it too, and a second phase
+ * cannot refuse, so there it means that nothing was left to do. */
 static const char *classify_false(const struct assent_guard_call *call, const char *lua)
 {
     const enum assent_guard_class class = assent_guard_class_of(call->op);

@@ -56,7 +56,8 @@ static bool may_resolve(const struct tx_manager *m, const char *gtrid, char deta
     return false;
 }
 
-/* A JSON list of the resources' names, and of their known locations after an `@`.  Names are percent-encoded, because they need not be UTF-8. */
+/* A JSON list of the resources' names, and of their known locations after an `@`.  Names are
+ * percent-encoded, because they need not be UTF-8. */
 static void list_resources(const struct tx_manager *m, char json[LIST_BYTES])
 {
     size_t n = (size_t)snprintf(json, LIST_BYTES, "[");

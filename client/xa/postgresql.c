@@ -281,7 +281,8 @@ static int row_failed(struct xa_branch *b, int rc)
 }
 
 /* PQexec() first discards the results that the program has left unread.  A refused PREPARE or COMMIT has
- * rolled back already.  If the transaction stayed open, the program's next commit would include the branch. */
+ * rolled back already.  If the transaction stayed open, the program's next commit would include the
+ * branch. */
 static int roll_back(struct xa_branch *b)
 {
     PGresult *answer;

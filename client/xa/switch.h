@@ -20,7 +20,8 @@ struct xa_kind {
     void *(*connect)(const char *info, struct assent_guard_result *said);
     void (*disconnect)(void *conn);
     int (*get_socket)(void *conn);
-    /* Write what tells the database from others, of A-Z a-z 0-9 and `:`.  After an error `out` is unchanged. */
+    /* Write what tells the database from others, of A-Z a-z 0-9 and `:`.  After an error `out` is
+     * unchanged. */
     void (*locate)(void *conn, char out[XA_LOCATION_BYTES]);
     /* Call `found` for every prepared branch of libassent-tx in the database. */
     int (*prepared)(void *conn, struct assent_guard_result *said,

@@ -287,7 +287,8 @@ static void move(struct member *m, enum stage stage)
 }
 
 /* Let the branches of one stage do one thing, all at the same time.  Those that have done it
- * move on, those whose connection is lost are GONE, and the first error is returned, or any ASSENT_CORRUPT. */
+ * move on, those whose connection is lost are GONE, and the first error is returned, or any
+ * ASSENT_CORRUPT. */
 static int act(struct assent_xa *xa, enum stage from, enum xa_act what, enum stage to)
 {
     int sent[ASSENT_XA_BRANCHES_MAX] = {0}, first = ASSENT_OK;
