@@ -112,6 +112,25 @@ static void only_a_process_with_all_resources_may_end_a_decision(void **state)
     }
 }
 
+static void a_process_with_another_database_does_not_end_a_decision(void **state)
+{
+    struct tx_manager east = {
+        .app = "region", .client = manager.client, .n = 1, .resources = {{.name = "bank"}}};
+    struct tx_manager west = east;
+    char all[NAMES_BYTES] = "";
+    (void)state;
+    assert_int_equal(assent_tx_decide(&east, "assent-tx:region:old", TX_VERDICT_COMMIT, detail),
+                     TX_VERDICT_COMMIT);
+    strcpy(east.resources[0].location, "1:5");
+    strcpy(west.resources[0].location, "2:5");
+    assert_int_equal(assent_tx_decide(&east, "assent-tx:region:new", TX_VERDICT_COMMIT, detail),
+                     TX_VERDICT_COMMIT);
+    assert_true(assent_tx_decisions(&west, add, all));
+    assert_string_equal(all, "assent-tx:region:old ");
+    assert_true(assent_tx_decisions(&east, add, all));
+    assert_non_null(strstr(all, "assent-tx:region:new "));
+}
+
 static void a_heuristic_outcome_is_flagged(void **state)
 {
     const XID branch = {.gtrid_length = 16, .bqual_length = 2, .data = "assent-tx:shop:901"};
@@ -167,10 +186,12 @@ static void another_cluster_is_not_asked_about_a_branch(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(the_first_decision_holds),
-                                       cmocka_unit_test(decisions_stay_until_they_are_forgotten),
-                                       cmocka_unit_test(only_a_process_with_all_resources_may_end_a_decision),
-                                       cmocka_unit_test(a_heuristic_outcome_is_flagged),
-                                       cmocka_unit_test(another_cluster_is_not_asked_about_a_branch)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_first_decision_holds),
+        cmocka_unit_test(decisions_stay_until_they_are_forgotten),
+        cmocka_unit_test(only_a_process_with_all_resources_may_end_a_decision),
+        cmocka_unit_test(a_process_with_another_database_does_not_end_a_decision),
+        cmocka_unit_test(a_heuristic_outcome_is_flagged),
+        cmocka_unit_test(another_cluster_is_not_asked_about_a_branch)};
     return cmocka_run_group_tests(tests, setup, teardown);
 }
