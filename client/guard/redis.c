@@ -20,11 +20,8 @@
     "local said = run()\n"                                                                                   \
     "return type(said) == 'table' and said or said .. ' ' .. ARGV[#ARGV]\n"
 #define ARGUMENTS_MAX 16
-/* Errors are those of redis.error_reply() and redis.pcall().  The last argument but one is
- * classify_false(). */
-#define READ_EFFECT                                                                                          \
-    "if type(said) == 'table' and said.err then return said end\n"                                           \
-    "if said == false then said = ARGV[#ARGV - 1] end\n"
+/* As from redis.error_reply() and redis.pcall(). */
+#define PASS_ERROR "if type(said) == 'table' and said.err then return said end\n"
 
 /* KEYS: own row, origin's row, the caller's key, own row of earlier releases.  ARGV: "1" if there is an
  * origin, ttl, the caller's argument, own mark.  An undo without its forward call leaves both rows, so that
@@ -41,7 +38,7 @@ static const char script_head[] =
     "local function effect(key, arg)\n";
 static const char script_tail[] =
     "\nend\n"
-    "local said = effect(KEYS[3], ARGV[3])\n" READ_EFFECT "if said == 'FAILURE' then return 'REFUSED' end\n"
+    "local said = effect(KEYS[3], ARGV[3])\n" PASS_ERROR "if said == 'FAILURE' then return 'REFUSED' end\n"
     "redis.call('SET', KEYS[1], ARGV[4], 'EX', ARGV[2])\n"
     "if KEYS[4] ~= KEYS[1] then redis.call('SET', KEYS[4], ARGV[4], 'EX', ARGV[2]) end\n"
     "return 'RUN'\n";
@@ -112,7 +109,7 @@ static const char branch_head[] =
                "if means ~= 'RUN' then put(state) return means end\n"
                "local function effect(key, arg)\n";
 static const char branch_tail[] = "\nend\n"
-                                  "local said = effect(KEYS[3], ARGV[6])\n" READ_EFFECT
+                                  "local said = effect(KEYS[3], ARGV[6])\n" PASS_ERROR
                                   "if said == 'FAILURE' and not state and ARGV[2] ~= '0' then\n"
                                   "  write(own_key, 'refused', ARGV[2], 'attempt', ARGV[11])\n"
                                   "end\n"
@@ -227,15 +224,6 @@ static int verdict_of(const char *word, struct assent_guard_result *result)
     return ASSENT_PROTOCOL;
 }
 
-/* What an effect means by false.  A successful command such as GETSET returns it too, and a second phase
- * cannot refuse, so there it means that nothing was left to do. */
-static const char *classify_false(const struct assent_guard_call *call, const char *lua)
-{
-    const enum assent_guard_class class = assent_guard_class_of(call->op);
-    const bool may_refuse = class != ASSENT_GUARD_CLASS_CONFIRM && class != ASSENT_GUARD_CLASS_CANCEL;
-    return may_refuse && strstr(lua, "return false") != NULL ? "FAILURE" : "";
-}
-
 int assent_guard_redis_eval(struct redisContext *redis, struct assent_guard_call *call, const char *lua,
                             const char *key, const char *arg, uint32_t ttl_s,
                             struct assent_guard_result *result)
@@ -250,8 +238,8 @@ int assent_guard_redis_eval(struct redisContext *redis, struct assent_guard_call
     key_make(earlier, call, call->op, use);
     key_make(other, call, origin != NULL ? origin : call->op, use);
     snprintf(ttl, sizeof ttl, "%" PRIu32, ttl_s);
-    const char *args[ARGUMENTS_MAX] = {
-        "4", own, other, key, earlier, origin != NULL ? "1" : "0", ttl, arg, "op", classify_false(call, lua)};
+    const char *args[ARGUMENTS_MAX] = {"4", own, other, key, earlier, origin != NULL ? "1" : "0",
+                                       ttl, arg, "op"};
     int rc = eval(redis, (const char *[]){script_head, lua, script_tail}, args, word, result);
     if (rc == ASSENT_OK)
         rc = verdict_of(word, result);
@@ -340,7 +328,6 @@ int assent_guard_redis_branch(struct redisContext *redis, const struct assent_gu
         args[9 + s] = assent_guard_verdict_name(assent_guard_verdict_of((enum assent_guard_state)s, class));
     snprintf(attempt, sizeof attempt, "%" PRIu32, scope_get_attempt(call));
     args[10 + ASSENT_GUARD_TOMBSTONE] = attempt;
-    args[11 + ASSENT_GUARD_TOMBSTONE] = classify_false(call, lua);
     rc = eval(redis, (const char *[]){branch_head, lua, branch_tail}, args, word, result);
     return rc == ASSENT_OK ? verdict_of(word, result) : rc;
 }

@@ -247,10 +247,9 @@ int assent_guard_mariadb_error(struct st_mysql *conn, struct assent_guard_result
 int assent_guard_redis_adjust(struct redisContext *redis, struct assent_guard_call *call, const char *key,
                               int64_t amount, uint32_t ttl_s, struct assent_guard_result *result);
 /* Run any effect.  `lua` is the body of a function effect(key, arg), which runs if the verdict
- * is RUN.  It refuses by `return 'FAILURE'`, before its first write; in a first phase, also by
- * `return false`.  An error that it raises or returns leaves the guard as it was, but what it wrote
- * before the error stays.  KEYS and ARGV are the guard's.
- * `lua` must be a text of your program, never one that a caller sent. */
+ * is RUN.  It refuses by `return 'FAILURE'`, before its first write.  An error that it raises or
+ * returns leaves the guard as it was, but what it wrote before the error stays.  KEYS and ARGV are
+ * the guard's.  `lua` must be a text of your program, never one that a caller sent. */
 int assent_guard_redis_eval(struct redisContext *redis, struct assent_guard_call *call, const char *lua,
                             const char *key, const char *arg, uint32_t ttl_s,
                             struct assent_guard_result *result);

@@ -382,26 +382,6 @@ static void a_prepare_and_a_senders_action_are_found(void **state)
     assert_int_equal(result.outcome, ASSENT_GUARD_COMMITTED);
 }
 
-static void a_first_phase_refuses_by_returning_false(void **state)
-{
-    static const struct {
-        const char *op, *lua;
-        enum assent_guard_verdict verdict;
-    } rows[] = {{"try", "if not redis.call('GET', key) then return false end", ASSENT_GUARD_REFUSED},
-                {"try", "return redis.call('GETSET', key, arg)", ASSENT_GUARD_RUN},
-                {"cancel", "return false", ASSENT_GUARD_RUN}};
-    (void)state;
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct assent_guard_call call;
-        struct assent_guard_result result;
-        assert_int_equal(assent_guard_call_init(&call, "tcc", "g", "01", rows[i].op), ASSENT_OK);
-        assert_int_equal(assent_guard_redis_branch(a, &call, rows[i].lua, "x", "1", 60, &result), ASSENT_OK);
-        assert_int_equal(result.verdict, rows[i].verdict);
-        assert_int_equal(assent_guard_redis_eval(a, &call, rows[i].lua, "y", "1", 60, &result), ASSENT_OK);
-        assert_int_equal(result.verdict, rows[i].verdict);
-    }
-}
-
 static void ids_with_a_colon_stay_apart(void **state)
 {
     struct assent_guard_call first, second;
@@ -468,7 +448,6 @@ int main(void)
         CLAIM(errors_are_told_apart),
         CLAIM(a_confirm_by_two_connections_at_once_has_one_effect),
         CLAIM(a_prepare_and_a_senders_action_are_found),
-        CLAIM(a_first_phase_refuses_by_returning_false),
         CLAIM(ids_with_a_colon_stay_apart),
     };
     signal(SIGPIPE, SIG_IGN); /* hiredis writes to connections the server has closed */
