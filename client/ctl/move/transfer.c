@@ -289,6 +289,7 @@ static void report_result(const struct mover *m, int64_t closed_ms)
               is_set(&m->source, "follow")
                   ? "the libraries follow it; configure these endpoints in its clients"
                   : "give its clients these endpoints");
+    mover_say(m, "both clusters now use its databases: do not prune them with exclusive=true");
 }
 
 /* Has the namespace reached the target from the source, other than by the move that the source knows of? */
