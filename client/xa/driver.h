@@ -47,9 +47,7 @@ struct xa_kept {
     /* The resource that check() has accepted for this connection, and the connection's session. */
     char checked[PREPARED_PART_BYTES_MAX + 1];
     unsigned long checked_session;
-    int backend;    /* PostgreSQL: the process id of the session */
-    bool can_fence; /* PostgreSQL: that session may be made read-only for a while */
-    char role[64];  /* PostgreSQL: the only role whose branches the cluster can finish; "": any */
+    char role[64]; /* PostgreSQL: the only role whose branches the cluster can finish; "": any */
 };
 
 struct xa_branch {
@@ -60,7 +58,7 @@ struct xa_branch {
     bool guarded;                  /* set by ready(): the guard row is written, or goes with the prepare */
     char number[24];               /* PostgreSQL's number of the transaction; "": none */
     char began[64];                /* PostgreSQL: when its server and the transaction began */
-    bool is_fenced;                /* PostgreSQL: a rollback may leave the session read-only */
+    int backend;                   /* PostgreSQL: the process id of the session */
     bool is_ending;                /* PostgreSQL: the library has sent a commit or prepare */
     uint64_t written;              /* MariaDB: what the session had written at the start */
     bool counted;                  /* `written` is known */

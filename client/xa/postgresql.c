@@ -7,10 +7,7 @@
  *
  * The setting assent.branch shows whether the program has ended the transaction.  Within it, the value is 1,
  * or empty after RESET ALL.  Only a rollback leaves the branch's name there.  Unlike a cursor or a
- * savepoint, a setting lets the program choose the isolation level.
- *
- * In the same way, a rollback leaves the session read-only until leave().  That is omitted behind a pooler,
- * which has process ids of its own and would hand the session to another client. */
+ * savepoint, a setting lets the program choose the isolation level. */
 #include <libpq-fe.h>
 
 #include <endian.h>
@@ -34,7 +31,6 @@
 #define OUTCOME_WAIT_MS 2000
 #define MARK            "pg_catalog.current_setting('assent.branch', true)"
 #define IS_INTACT       MARK " in ('1', '')"
-#define READ_ONLY       "default_transaction_read_only"
 #define ENDED_EARLY     "the program has ended the branch's transaction by itself"
 
 static const struct {
@@ -59,44 +55,19 @@ static int run(struct xa_branch *b, const char *sql, int n, const char *const *v
     return assent_guard_pq_error(b->conn, *answer, &b->said);
 }
 
-/* Servers before version 14 do not report it. */
-static bool reports_read_only(const struct xa_branch *b, const char *value)
-{
-    const char *reported = PQparameterStatus(b->conn, READ_ONLY);
-    return reported != NULL && strcmp(reported, value) == 0;
-}
-
-/* Once for each session: is it the program's own, and writable after a RESET? */
-static int check_session(struct xa_branch *b)
-{
-    PGresult *answer;
-    const int rc = run(b,
-                       "set local " READ_ONLY
-                       " to default; select pg_backend_pid() where current_setting('" READ_ONLY "') = 'off'",
-                       0, NULL, &answer);
-    b->kept.backend = rc == ASSENT_OK ? PQbackendPID(b->conn) : 0;
-    b->kept.can_fence =
-        PQntuples(answer) == 1 && strtol(PQgetvalue(answer, 0, 0), NULL, 10) == b->kept.backend;
-    PQclear(answer);
-    return rc;
-}
-
 static int pq_start(struct xa_branch *b)
 {
     PGresult *answer;
-    char sql[PREPARED_BYTES_MAX + 320];
+    char sql[PREPARED_BYTES_MAX + 128];
     PGTransactionStatusType status = PQtransactionStatus(b->conn);
     if (status != PQTRANS_IDLE && status != PQTRANS_UNKNOWN)
         return refused(b, ASSENT_INVALID, "the connection has a transaction already");
-    int rc = b->kept.backend == PQbackendPID(b->conn) ? ASSENT_OK : check_session(b);
-    if (rc != ASSENT_OK)
-        return rc;
-    b->is_fenced = b->kept.can_fence && reports_read_only(b, "off");
-    snprintf(sql, sizeof sql,
-             "begin; set assent.branch = '%s'; %s; set assent.branch = 0; set local assent.branch = 1",
-             b->name.gid,
-             b->is_fenced ? "set " READ_ONLY " = on; commit and chain; reset " READ_ONLY : "commit; begin");
-    rc = run(b, sql, 0, NULL, &answer);
+    b->backend = PQbackendPID(b->conn);
+    snprintf(
+        sql, sizeof sql,
+        "begin; set assent.branch = '%s'; commit; begin; set assent.branch = 0; set local assent.branch = 1",
+        b->name.gid);
+    int rc = run(b, sql, 0, NULL, &answer);
     PQclear(answer);
     return rc;
 }
@@ -287,7 +258,7 @@ static int roll_back(struct xa_branch *b)
 {
     PGresult *answer;
     const bool is_idle = PQtransactionStatus(b->conn) == PQTRANS_IDLE;
-    const bool is_same_session = PQbackendPID(b->conn) == b->kept.backend; /* a lost one has rolled back */
+    const bool is_same_session = PQbackendPID(b->conn) == b->backend; /* a lost one has rolled back */
     if (is_idle && b->is_ending)
         return ASSENT_OK;
     int rc = run(b, is_idle ? "select " MARK : "rollback; select " MARK, 0, NULL, &answer);
@@ -418,8 +389,7 @@ static int pq_outcome(struct xa_branch *b, bool *committed)
 
 static void pq_leave(struct xa_branch *b)
 {
-    if (b->is_fenced && reports_read_only(b, "on"))
-        PQclear(PQexec(b->conn, "reset " READ_ONLY));
+    (void)b; /* nothing of the connection was changed */
 }
 
 const struct xa_driver assent_xa_pq_driver = {

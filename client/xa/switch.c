@@ -147,8 +147,7 @@ int assent_xa_switch_start(XID *xid, int rmid, long flags)
         return (flags & TMASYNC) != 0 ? XAER_ASYNC : XAER_INVAL;
     if (p == NULL || p->phase != FREE)
         return XAER_PROTO;
-    const struct xa_kept kept = {.backend = p->branch.kept.backend, .can_fence = p->branch.kept.can_fence};
-    p->branch = (struct xa_branch){.conn = p->branch.conn, .call = {.table = ""}, .kept = kept};
+    p->branch = (struct xa_branch){.conn = p->branch.conn, .call = {.table = ""}};
     if (!name_of(xid, &p->branch.name))
         return XAER_INVAL;
     int rc = p->kind->driver->start(&p->branch);

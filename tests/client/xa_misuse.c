@@ -16,7 +16,7 @@ static void a_transaction_that_the_program_has_ended_is_reported(void **state)
         long kept;
     } rows[] = {{"rollback", ASSENT_INVALID, ASSENT_OK, 0},
                 {"rollback; begin", ASSENT_INVALID, ASSENT_OK, 0},
-                {"rollback; begin read write; update account set balance = 7", ASSENT_INVALID, ASSENT_OK, 0},
+                {"rollback; begin; update account set balance = 7", ASSENT_INVALID, ASSENT_OK, 0},
                 {"reset all; commit", ASSENT_CORRUPT, ASSENT_CORRUPT, 10},
                 {"commit", ASSENT_CORRUPT, ASSENT_CORRUPT, 10},
                 {"commit; begin; update account set balance = 7", ASSENT_CORRUPT, ASSENT_CORRUPT, 10}};
@@ -157,37 +157,6 @@ static void guard_rows_do_not_depend_on_the_encoding_of_the_connection(void **st
     assert_balances(960, 1040);
 }
 
-static void nothing_is_written_after_a_rollback_of_the_program(void **state)
-{
-    (void)state;
-    for (int commits = 0; commits < 2; commits++) {
-        move_money();
-        (void)pq_number(pg, "rollback");
-        PQclear(PQexec(pg, "update account set balance = 7"));
-        assert_int_equal(commits ? assent_xa_commit(xa) : assent_xa_rollback(xa),
-                         commits ? ASSENT_INVALID : ASSENT_OK);
-        assert_balances(1000, 1000);
-        (void)pq_number(pg, "update account set balance = 1000");
-    }
-    assert_int_equal(
-        pq_number(
-            pg, "select count(*) from pg_settings where source = 'session' and name ~ 'default.*read_only'"),
-        0);
-    (void)pq_number(pg, "set default_transaction_read_only = on");
-    join_both();
-    assert_int_equal(pq_number(pg, "select current_setting('transaction_read_only')::bool::int"), 1);
-    assert_int_equal(assent_xa_rollback(xa), ASSENT_OK);
-    assert_string_equal(PQparameterStatus(pg, "default_transaction_read_only"), "on");
-    PGconn *overridden = PQsetdbLogin(PQhost(pg), NULL, "-c default_transaction_read_only=on", NULL,
-                                      "postgres", "guard", NULL);
-    PQfinish(pg);
-    pg = overridden;
-    (void)pq_number(pg, "set default_transaction_read_only = off");
-    move_money();
-    assert_int_equal(assent_xa_commit(xa), ASSENT_OK);
-    assert_string_equal(PQparameterStatus(pg, "default_transaction_read_only"), "off");
-}
-
 static void a_commit_of_the_program_is_reported_behind_a_pooler(void **state)
 {
     (void)state;
@@ -197,8 +166,6 @@ static void a_commit_of_the_program_is_reported_behind_a_pooler(void **state)
     move_money();
     (void)pq_number(pg, "insert into late values (1), (1)");
     assert_int_equal(assent_xa_commit(xa), ASSENT_EXISTS);
-    for (int i = 0; i < 3; i++) /* no session of the pool is left read-only */
-        (void)pq_number(pg, "update account set balance = 1000");
     move_money();
     (void)pq_number(pg, "commit");
     assert_int_equal(assent_xa_rollback(xa), ASSENT_CORRUPT);
@@ -298,7 +265,6 @@ int run_misuse_tests(void)
         CLAIM(what_cannot_join_says_why),
         CLAIM(a_named_table_of_guard_rows_must_exist),
         CLAIM(guard_rows_do_not_depend_on_the_encoding_of_the_connection),
-        CLAIM(nothing_is_written_after_a_rollback_of_the_program),
         CLAIM(a_commit_of_the_program_is_reported_behind_a_pooler),
         CLAIM(a_program_may_reconnect_before_its_rollback),
         CLAIM(a_write_that_no_rollback_undoes_is_reported),
