@@ -39,6 +39,7 @@ struct sent {
 
 struct broker {
     const struct broker_options *options;
+    const struct follow *follow;
     amqp_connection_state_t conn;
     bool failed;
     char why[256];
@@ -84,14 +85,24 @@ static bool answered(struct broker *b, const char *what, amqp_rpc_reply_t reply)
 
 /* ---- the position ---- */
 
-static void position_read(const char *path, char id[EVENT_ID_BYTES])
+/* False: the file exists and cannot be read. */
+static bool position_read(const char *path, char id[EVENT_ID_BYTES])
 {
     FILE *in = path != NULL ? fopen(path, "r") : NULL;
     if (in == NULL)
-        return;
+        return path == NULL || errno == ENOENT;
     if (fgets(id, EVENT_ID_BYTES, in) != NULL)
         id[strcspn(id, "\r\n")] = '\0';
+    const bool is_read = ferror(in) == 0;
     (void)fclose(in);
+    return is_read;
+}
+
+/* The stream also has ids without an event, at its start and with its heartbeats. */
+static void advance_position(struct broker *b)
+{
+    if (b->first == b->end && !b->failed)
+        (void)snprintf(b->done, sizeof b->done, "%s", b->follow->last);
 }
 
 /* Replaces the file as a whole, so that a crash leaves the old or the new one. */
@@ -247,6 +258,7 @@ static bool publish(void *data, const char *type, const char *id, const char *ob
     char key[256];
     if (!wait_until(b, WINDOW - 1))
         return false;
+    advance_position(b);
     routing_key(type, object, key);
     amqp_basic_properties_t properties = {
         ._flags = AMQP_BASIC_CONTENT_TYPE_FLAG | AMQP_BASIC_DELIVERY_MODE_FLAG | AMQP_BASIC_MESSAGE_ID_FLAG |
@@ -270,6 +282,7 @@ static bool publish(void *data, const char *type, const char *id, const char *ob
 static bool turn(void *data)
 {
     struct broker *b = data;
+    advance_position(b);
     return !stopping && listen_to(b, 0) && position_write(b);
 }
 
@@ -287,7 +300,11 @@ enum exit_code broker_main(struct follow *f, const struct broker_options *option
         return EXIT_USAGE;
     }
     b.options = options;
-    position_read(options->position, f->last);
+    b.follow = f;
+    if (!position_read(options->position, f->last)) {
+        show_error("%s: %s", options->position, strerror(errno));
+        return EXIT_REFUSED;
+    }
     (void)snprintf(b.done, sizeof b.done, "%s", f->last);
     (void)snprintf(b.kept, sizeof b.kept, "%s", f->last);
     (void)signal(SIGINT, on_stop);

@@ -15,7 +15,7 @@ sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "
 from brokers import RabbitMq  # noqa: E402
 from isolation import isolate_network  # noqa: E402
 from nodes import Cluster  # noqa: E402
-from processes import PATIENCE_S  # noqa: E402
+from processes import PATIENCE_S, until  # noqa: E402
 
 QUEUE = "seen"
 
@@ -84,7 +84,11 @@ def main() -> None:
             publisher = publish(cluster, rabbit)
             reader = Reader(rabbit)
             xids = [f"t{i}" for i in range(40)]
-            commit(cluster, xids[:10])
+            until(lambda: os.path.exists(f"{cluster.folder}/position"), "the position is stored before any event")
+            publisher.kill()
+            commit(cluster, xids[:5])
+            publisher = publish(cluster, rabbit)
+            commit(cluster, xids[5:10])
             publisher.kill()  # nobody publishes what happens now
             commit(cluster, xids[10:20])
             publisher = publish(cluster, rabbit)
@@ -102,7 +106,8 @@ def main() -> None:
             publisher.send_signal(signal.SIGTERM)
             assert publisher.wait(PATIENCE_S) == 0
             with open(f"{cluster.folder}/position", encoding="utf-8") as position:
-                assert position.read().strip() == reader.events[-1]["id"]
+                stored, last = ([*map(int, text.split("."))] for text in (position.read(), reader.events[-1]["id"]))
+                assert stored >= last, (stored, last)  # a heartbeat may have advanced it
 
 
 if __name__ == "__main__":
