@@ -36,6 +36,7 @@ struct line {
 
 struct search {
     struct store_txn *store;
+    uint32_t level;
     struct assent_bytes origin;
     struct seen *seen; /* in order of discovery */
     uint32_t *todo;    /* of `seen`, not followed yet; the newest goes first, so of a line its end */
@@ -137,14 +138,26 @@ static void reach_from(struct search *s, struct assent_bytes waiter, struct asse
     freeze_walk_close(&w);
 }
 
+#define LEVEL_EXACT_ANCESTORS 23
+
 /* Whose decision it waits for before it lets anything go. */
 static void reach_relatives(struct search *s, struct assent_bytes xid)
 {
     struct txn t, child;
     if (!txn_load(s->store, xid, &t))
         return;
-    if (t.mode != TXN_MODE_SAGA && nest_inside(s->store, &t) && may_read(s))
-        reach(s, t.parent);
+    const bool is_exact = s->level >= LEVEL_EXACT_ANCESTORS;
+    if (t.mode != TXN_MODE_SAGA && !(is_exact && txn_stands(&t) == TXN_ROLLING_BACK)) {
+        struct txn up = t;
+        while (nest_inside(s->store, &up) && may_read(s)) {
+            struct store_key parent = {.size = 0};
+            key_tail(&parent, up.parent);
+            reach(s, key_bytes(&parent));
+            /* A saga releases its own locks by itself, but leaves the decision to its ancestors. */
+            if (!is_exact || !txn_load(s->store, key_bytes(&parent), &up) || up.mode != TXN_MODE_SAGA)
+                break;
+        }
+    }
     if (t.children == 0 || t.open_children == 0)
         return;
     struct store_key *list = malloc(t.children * sizeof(*list));
@@ -178,7 +191,8 @@ static void reach_from_txn(struct search *s, struct assent_bytes xid)
 int freeze_may_wait(struct apply *a, struct assent_bytes xid, struct assent_bytes resource,
                     enum freeze_mode mode, enum freeze_rank rank)
 {
-    struct search s = {.store = a->txn, .origin = xid, .slot = calloc(SLOTS, sizeof(uint32_t))};
+    struct search s = {
+        .store = a->txn, .level = a->level, .origin = xid, .slot = calloc(SLOTS, sizeof(uint32_t))};
     assert(s.slot != NULL);
     reach_from(&s, xid, resource, mode, rank, UINT64_MAX);
     while (s.todo_n > 0 && !s.found) {

@@ -112,12 +112,14 @@ struct row {
     enum row_state state;
     struct freeze_of of;
     struct store_key holder;
+    bool is_shared; /* the transaction has a shared freeze of it, which must last to its end */
 };
 
 static void load_row(struct apply *a, struct assent_bytes xid, struct assent_bytes name, struct row *row)
 {
     const struct freeze_head head = freeze_head_load(a->txn, name);
     row->state = ROW_FREE;
+    row->is_shared = false;
     if (head.holders == 0)
         return;
     row->of = freeze_of_load(a->txn, xid, name);
@@ -128,6 +130,8 @@ static void load_row(struct apply *a, struct assent_bytes xid, struct assent_byt
         row->state = ROW_TAKEN;
     else if (head.exclusive)
         row->state = ROW_OWN;
+    else
+        row->is_shared = true;
 }
 
 static struct seata_locks read_locks(const struct apply *a, const struct rows *rows)
@@ -184,6 +188,8 @@ int rows_check(struct apply *a, struct assent_bytes xid, const struct rows *rows
     return check_rows(a, xid, rows, fail_fast, freeze_count_load(a->txn, xid).locks);
 }
 
+#define LEVEL_SHARED_ROWS 23
+
 void rows_take(struct apply *a, struct assent_bytes xid, const struct rows *rows, uint32_t ordinal)
 {
     const uint64_t ticket = ordinal + 1u;
@@ -201,7 +207,7 @@ void rows_take(struct apply *a, struct assent_bytes xid, const struct rows *rows
             freeze_drop_one(a, key_bytes(&row.holder), resource);
         /* an earlier branch is rolled back later, so the row becomes its own */
         if (row.state != ROW_OWN || (freeze_is_lock(&row.of) && row.of.ticket > ticket))
-            freeze_take(a, xid, resource, ticket);
+            freeze_take(a, xid, resource, row.is_shared && a->level >= LEVEL_SHARED_ROWS ? 0 : ticket);
     }
 }
 

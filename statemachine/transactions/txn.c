@@ -119,6 +119,7 @@ void txn_tell(struct apply *a, struct assent_bytes xid, const struct txn *t)
         .business_type = t->business_type,
         .mode = txn_mode_name(t->mode),
         .status = txn_status_name(t->status),
+        .flag = t->outcome != TXN_OUTCOME_NONE ? txn_outcome_name(t->outcome) : NULL,
         .detail = t->reason,
         .error = t->error,
         .final = nest_final(a->txn, t),

@@ -237,8 +237,8 @@ int txn_begin_check(struct apply *a)
 static bool has_former_parent(struct apply *a, const struct txn *child)
 {
     struct txn parent;
-    return a->level >= LEVEL_REUSED_PARENTS && child->parent.size > 0 &&
-           txn_load(a->txn, child->parent, &parent) && parent.created_us > child->created_us;
+    return a->level >= LEVEL_REUSED_PARENTS && child->parent.size > 0 && txn_ended(child->status) &&
+           txn_load(a->txn, child->parent, &parent) && parent.created_us > child->finished_us;
 }
 
 bool txn_same(struct apply *a, struct assent_bytes xid, const struct txn *there, const struct txn *t,

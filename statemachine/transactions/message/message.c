@@ -298,12 +298,10 @@ static int message_same(struct apply *a, struct assent_bytes xid, const struct t
             bytes_equal(there->ordering_key, t->ordering_key);
     if (!*same)
         return ASSENT_OK;
-    const bool has_digest = txn_row_get(a->txn, xid, TXN_ROW_SUBMITTED).size > 0;
-    if (!has_digest || a->level < LEVEL_TOPIC_DIGESTS || !has_topics(a)) {
-        const int rv = steps_same(a, xid, there, same);
-        if (rv != ASSENT_OK || *same || !has_digest)
-            return rv;
-    }
+    const int rv = steps_same(a, xid, there, same);
+    if (rv != ASSENT_OK || txn_row_get(a->txn, xid, TXN_ROW_SUBMITTED).size == 0 ||
+        (*same && (a->level < LEVEL_TOPIC_DIGESTS || !has_topics(a))))
+        return rv;
     return match_digest(a, xid, there, t, same);
 }
 

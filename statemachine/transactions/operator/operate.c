@@ -23,6 +23,7 @@
 #include "statemachine/transactions/message/content.h"
 #include "statemachine/transactions/nest.h"
 #include "statemachine/transactions/operator/action.h"
+#include "statemachine/transactions/result.h"
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/suspend.h"
 #include "statemachine/transactions/txn_index.h"
@@ -217,7 +218,11 @@ static bool may_have_run(struct apply *a, struct assent_bytes xid, const struct 
     const bool changes_payload =
         arg_present(a->command, TXN_CORRECT_PAYLOAD) ||
         (a->level >= LEVEL_UNANSWERED_FLAGGED && arg_present(a->command, TXN_CORRECT_PAYLOAD_BASE64));
-    return p.status != BRANCH_FAILED && (database_has(&plan) || (changes_payload && !has_failed));
+    const bool has_succeeded =
+        a->level >= LEVEL_UNANSWERED_FLAGGED &&
+        (p.status == BRANCH_ACCEPTED || result_load(a->txn, xid, ordinal).kind != SM_RESULT_UNKNOWN);
+    return p.status != BRANCH_FAILED &&
+           (database_has(&plan) || has_succeeded || (changes_payload && !has_failed));
 }
 
 int act_one(struct apply *a, struct assent_bytes xid, struct txn *t, const struct order *o)

@@ -259,6 +259,22 @@ static void below_level_21_the_parent_waits(void **state)
     assert_string_equal(due(*state), "q/b:cancel");
 }
 
+static void a_holder_waits_for_the_ancestors_of_a_saga_unless_it_rolls_back(void **state)
+{
+    struct sm_harness *h = *state;
+    reach_level(h, 23);
+    begun(h, "p", "", "");
+    begun(h, "q", "p", STEP);
+    begun(h, "r", "q", BRANCH);
+    assert_string_equal(request_lock(h, "r"), "GRANTED");
+    assert_int_equal(sm_run(h, COMMAND_FREEZE, "{'xid':'p','resource':'k','waitMs':9000}"), ASSENT_DEADLOCK);
+    assert_int_equal(rollback(h, "r"), ASSENT_OK);
+    begun(h, "s", "q", BRANCH);
+    assert_string_equal(request_lock(h, "s"), "WAITING");
+    report(h, "r", "b", CANCEL, SUCCESS);
+    assert_string_equal(request_lock(h, "s"), "GRANTED");
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
 
 int main(void)
@@ -278,6 +294,7 @@ int main(void)
         TEST(the_parents_rows_stay_for_a_service_in_between),
         TEST(they_stay_for_its_own_service_only_if_that_comes_first),
         TEST(below_level_21_the_parent_waits),
+        TEST(a_holder_waits_for_the_ancestors_of_a_saga_unless_it_rolls_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -344,6 +344,13 @@ static void a_correction_of_a_call_that_may_have_run_is_flagged(void **state)
         assert_string_equal(sm_text(h, "status"), "COMMITTED");
         assert_string_equal(sm_text(h, "outcome"), rows[i].outcome);
     }
+    ok(h, COMMAND_SAGA_SUBMIT,
+       "{'xid':'z','steps':[{'branch':'b','actionUrl':'http://old/','acknowledgeMs':9000}]}");
+    ok(h, COMMAND_BRANCH_REPORT,
+       format("{'xid':'z','branch':'b','op':%d,'attempt':0,'success':false,'outcome':%d}", SM_OP_ACTION,
+              SM_OUTCOME_ONGOING));
+    ok(h, COMMAND_TXN_CORRECT, "{'xid':'z','by':'ann','reason':'r','branch':'b','url':'http://new/'}");
+    assert_string_equal(sm_text(h, "outcome"), "UNVERIFIED");
 }
 
 static void a_correction_says_what_and_where(void **state)

@@ -66,6 +66,19 @@ static void the_decision_to_commit_sets_rows_free(void **state)
     assert_int_equal(add(h, "u", "4", "AT", "item:5"), ASSENT_OK);
 }
 
+static void a_shared_freeze_of_a_row_lasts_to_the_end(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':23,'draw':258,'cluster':5,'incarnation':1,'wallUs':1}");
+    begin(h, "t");
+    ok(h, COMMAND_FREEZE, "{'xid':'t','resource':'" DB "^^^item^^^1','mode':'shared'}");
+    assert_int_equal(add(h, "t", "1", "AT", "item:1"), ASSENT_OK);
+    ok(h, COMMAND_TXN_COMMIT, "{'xid':'t','keep':true}");
+    assert_string_equal(holder(h, "item^^^1"), "t");
+    report(h, "1", CONFIRM, SUCCESS);
+    assert_string_equal(holder(h, "item^^^1"), "");
+}
+
 static void a_row_is_free_when_its_branch_is_taken_back(void **state)
 {
     struct sm_harness *h = *state;
@@ -509,6 +522,7 @@ int main(void)
         TEST(a_branch_gets_all_its_rows_or_none),
         TEST(rows_and_freezes_are_one_table),
         TEST(the_decision_to_commit_sets_rows_free),
+        TEST(a_shared_freeze_of_a_row_lasts_to_the_end),
         TEST(a_row_is_free_when_its_branch_is_taken_back),
         TEST(who_would_hinder_a_rollback_is_told_to_give_up),
         TEST(a_refusal_needs_no_entry),
