@@ -77,7 +77,7 @@ void events_record(void *events, const struct sm_event *event);
 /* The state was replaced by one that includes entry `index`: what happened in between is
  * not known. */
 void events_gap(struct events *es, uint64_t index);
-/* After events_init() and events_gap(): the last id that may have been given before. */
+/* After events_init(), events_gap() and a restore: the last id that may have been given before. */
 void events_begin_after(struct events *es, struct event_id end);
 /* Is there something to tell?  Then events_turn() is wanted. */
 bool events_pending(const struct events *es);

@@ -4,6 +4,8 @@
     writing.py BUILD [SCENARIO...]"""
 import concurrent.futures
 import contextlib
+import http.client
+import itertools
 import json
 import select
 import socket
@@ -16,7 +18,7 @@ import time
 from compare import compare_all, list_all
 from fixture import Cluster, Participant, Postgres, until
 from nodes import Node
-from processes import free_ports
+from processes import PATIENCE_S, free_ports
 
 BUILD = sys.argv[1]
 HOUR_MS = 3600000
@@ -359,6 +361,12 @@ def check_history_after_restores(pg, participant):
         pg.execute("update history.streams set written_at = written_at - interval '1 minute'")
         cluster.await_archived()
 
+    def read_stream(query, prefix):
+        with contextlib.closing(http.client.HTTPConnection(cluster.list_addresses()[0], timeout=PATIENCE_S)) as connection:
+            connection.request("GET", f"/api/v1/events{query}")
+            lines = (line.decode().strip() for line in itertools.islice(connection.getresponse(), 8))
+            return next(line for line in lines if line.startswith(prefix))
+
     with Cluster(BUILD) as cluster:
         cluster.register(pg.address)
         enable(cluster, "history", "--keep-ms", "0")
@@ -374,9 +382,11 @@ def check_history_after_restores(pg, participant):
         times = [cluster.call("GET", f"/transaction/status/{xid}")["createdUs"] for xid in lost]
         act("lost")
         cluster.call("POST", "/timestamp/event", {"eventId": "paid"})
+        seen = read_stream("", "id: ")[4:]
         cluster.await_archived()
     with Cluster(BUILD, backup=older, listeners=["seata"]) as cluster:
         cluster.call("POST", "/timestamp/event", {"eventId": "shipped"})
+        assert read_stream(f"?after={seen}", "event: ") == "event: gap"
         order = cluster.call("GET", "/timestamp/compare?eventId1=paid&eventId2=shipped")
         assert (order["order"], order["certain"]) == ("BEFORE", False), order
         assert verify() == (True, 5)  # even before it may write: two backups, with two rows each, and one act

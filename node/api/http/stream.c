@@ -5,7 +5,7 @@
  * renders again and makes the stream ready.  The failures: the id is older than the ring (gap
  * at once), later than anything this node knows (a confirmed read tells whether the node is
  * only behind: then the events come, or nobody has them: gap), the state was replaced under it
- * (gap), the reader is too slow (gap, end), the node stops (end). */
+ * (gap), the reader is too slow (gap, end), the node stops or stays without a leader (end). */
 #include "node/api/http/stream.h"
 
 #include <assert.h>
@@ -17,6 +17,7 @@
 #include "common/codec/bytes.h"
 #include "common/codec/values.h"
 #include "common/share.h"
+#include "node/api/http/local.h"
 #include "node/replica/context.h"
 #include "node/security/access/access.h"
 #include "statemachine/move.h"
@@ -25,6 +26,8 @@
  * its frame. */
 #define DETAIL_BYTES_MAX 1024
 #define EVENT_TEXT_MAX   (6 * (STORED_XID_BYTES_MAX + 2 * ASSENT_NAME_BYTES_MAX + DETAIL_BYTES_MAX) + 1024)
+/* So long a node that is not ready keeps its streams, which have no events meanwhile. */
+#define UNREADY_MS 10000
 /* A gap and an end. */
 #define LAST_TEXT_MAX 1024
 static_assert(2 * EVENT_TEXT_MAX + LAST_TEXT_MAX < STREAM_BUFFER_BYTES,
@@ -45,6 +48,7 @@ struct stream {
     bool ended;   /* nothing more is rendered */
     bool closed;  /* waits for its read only */
     uint64_t rendered_ms;
+    uint64_t current_ms;                   /* when it was opened, or the node was last seen to be ready */
     uint32_t kinds;                        /* bits of enum sm_event_kind */
     char *ns, *xid, *business_type, *mode; /* empty: any, save the namespace */
     struct principal listener;
@@ -112,6 +116,7 @@ static void put_event(struct text *out, const struct sm_event *e)
     if (e->kind == SM_EVENT_CALL)
         text_printf(out, ",\"outcome\":\"%s\",\"attempts\":%u,\"failures\":%u", outcome_names[e->outcome],
                     e->attempts, e->failures);
+    put_word(out, "outcome", e->flag);
     if (e->kind == SM_EVENT_STATUS)
         text_cstr(out, e->final ? ",\"final\":true" : ",\"final\":false");
     put_text(out, "detail",
@@ -253,10 +258,11 @@ static void on_proof(struct read_wait *wait, int status)
     struct node *node = s->streams->node;
     s->proof = status == ASSENT_OK ? PROOF_NONE : PROOF_WANTED; /* the timer asks again */
     struct event_id last = node->applied_end;
-    if (status != ASSENT_OK || s->ended || event_id_compare(s->after, last) <= 0)
+    const bool is_given = event_id_compare(s->after, last) <= 0;
+    if (status != ASSENT_OK || s->ended || (is_given && events_cover(&node->events, s->after)))
         return;
-    s->after = last;
-    put_gap(s, last, "unknown id");
+    s->after = is_given ? s->after : last;
+    put_gap(s, is_given ? node->events.floor : last, "unknown id");
     wake(s);
 }
 
@@ -409,7 +415,7 @@ int stream_open(struct stream **out, struct streams *ss, struct arguments *a, co
     s->xid = copy_argument(a, STREAM_XID);
     s->business_type = copy_argument(a, STREAM_BUSINESS_TYPE);
     s->mode = copy_argument(a, STREAM_MODE);
-    s->rendered_ms = uv_now(ss->node->loop);
+    s->rendered_ms = s->current_ms = uv_now(ss->node->loop);
     text_init(&s->out, STREAM_BUFFER_BYTES);
     s->next = ss->first;
     if (s->next != NULL)
@@ -480,6 +486,14 @@ void stream_send_heartbeat(struct stream *s)
 {
     if (s->ended || !has_room(&s->out))
         return;
+    const struct node *node = s->streams->node;
+    /* A reader whose filter matches nothing for a long time can still resume. */
+    if (s->sequence >= events_end(&node->events) && s->proof == PROOF_NONE &&
+        event_id_compare(node->applied_end, s->after) > 0) {
+        char id[EVENT_ID_TEXT_MAX];
+        event_id_text(node->applied_end, id);
+        text_printf(&s->out, "id: %s\n", id);
+    }
     text_cstr(&s->out, ": alive\n\n");
     s->rendered_ms = uv_now(s->streams->node->loop);
     refill(s);
@@ -498,9 +512,15 @@ static void on_timer(uv_timer_t *timer)
 {
     struct streams *ss = timer->data;
     uint64_t now_ms = uv_now(timer->loop);
+    const char *why = local_not_ready(ss->node);
     for (struct stream *s = ss->first; s != NULL; s = s->next) {
         if (s->proof == PROOF_WANTED)
             ask_proof(s);
+        s->current_ms = why == NULL ? now_ms : s->current_ms;
+        if (s->waiting && now_ms - s->current_ms > ss->unready_ms) {
+            end_stream(s, why);
+            wake(s);
+        }
         if (!s->waiting || now_ms - s->rendered_ms < ss->node->config->event_heartbeat_ms)
             continue;
         stream_send_heartbeat(s);
@@ -515,7 +535,7 @@ void streams_shutdown(struct streams *ss)
 
 void streams_init(struct streams *ss, struct node *node)
 {
-    *ss = (struct streams){.node = node};
+    *ss = (struct streams){.node = node, .unready_ms = UNREADY_MS};
     uv_timer_init(node->loop, &ss->timer);
     ss->timer.data = ss;
 }

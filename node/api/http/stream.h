@@ -34,6 +34,7 @@ struct streams {
     struct stream *first;
     uint32_t open;
     uint64_t refused, overtaken;
+    uint64_t unready_ms;
     struct event_listener listener;
     bool news; /* events were told, or streams are to end */
     uv_timer_t timer;

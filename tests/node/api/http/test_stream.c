@@ -236,6 +236,34 @@ static void a_silent_stream_is_kept_alive(void **state)
     client_close(&c);
 }
 
+static void a_heartbeat_passes_the_events_that_a_filter_skips(void **state)
+{
+    (void)state;
+    struct client c;
+    char id[EVENT_ID_TEXT_MAX];
+    follow(&c, 0, EVENTS "?xid=rare", NULL);
+    expect(&c, "retry: ");
+    transact("common", "order", NULL);
+    event_id_text(h.node[0].applied_end, id);
+    expect(&c, id);
+    assert_null(strstr(c.in, "event: "));
+    client_close(&c);
+}
+
+static void a_node_without_a_leader_ends_its_streams(void **state)
+{
+    (void)state;
+    struct client c;
+    follow(&c, 1, EVENTS, NULL);
+    expect(&c, "retry: ");
+    h.node[1].streams->unready_ms = 0;
+    expect(&c, ": alive");
+    assert_null(strstr(c.in, "event: end"));
+    fake_lose();
+    expect(&c, "event: end");
+    client_close(&c);
+}
+
 static void bad_arguments_are_refused(void **state)
 {
     static const char *const bad[] = {"?after=x", "?after=1",   "?kind=nonsense",
@@ -356,6 +384,8 @@ int main(void)
         nodes_test(a_replaced_state_is_a_gap),
         nodes_test(a_restored_state_is_told_at_once),
         nodes_test(a_silent_stream_is_kept_alive),
+        nodes_test(a_heartbeat_passes_the_events_that_a_filter_skips),
+        nodes_test(a_node_without_a_leader_ends_its_streams),
         nodes_test(bad_arguments_are_refused),
         nodes_test(beyond_the_limit_streams_are_refused_and_a_closed_one_makes_room),
         nodes_test(a_reader_that_is_overtaken_is_told_and_disconnected),
