@@ -14,7 +14,8 @@
  * given, by CMAC.  So two sealed texts share one if key, place and text are equal, and then they are equal
  * themselves; else only by chance, which is below 2^-40 for 2^40 short texts under one key.  What the log's
  * reader learns is that the same place was given the same text again, and how long it is.  The place is that
- * of the text in its transaction: equal payloads of two transactions, or of two branches, look different. */
+ * of the text in its transaction: equal payloads of two transactions, or of two branches without statements,
+ * look different. */
 #ifndef NODE_SEAL_H
 #define NODE_SEAL_H
 

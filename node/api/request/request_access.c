@@ -46,7 +46,9 @@ struct request_reader request_make_reader(const struct node *node, const struct 
     const uint32_t type = command_type(bytes);
     const bool acts = query ? type == QUERY_TXN_STATUS
                             : type == COMMAND_WORKFLOW_PREPARE || type == COMMAND_SAGA_SUBMIT ||
-                                  type == COMMAND_BUSINESS_EXECUTE || type == COMMAND_TXN_COMMIT;
+                                  type == COMMAND_BUSINESS_EXECUTE || type == COMMAND_TXN_BEGIN ||
+                                  type == COMMAND_MESSAGE_SUBMIT || type == COMMAND_MESSAGE_PREPARE ||
+                                  type == COMMAND_TXN_COMMIT;
     if ((node->seal == NULL && !acts) || !principal_sees_sealed(p, bytes, query))
         return reader;
     reader.acts = acts;
