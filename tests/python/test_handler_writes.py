@@ -1,0 +1,447 @@
+"""What a participant writes beside its block, the rows that it misses, and the updates that it would lose."""
+import asyncio
+import concurrent.futures
+import contextlib
+import functools
+import secrets
+import threading
+
+import django.core.handlers.asgi
+import django.core.handlers.wsgi
+import django.core.signals
+import django.db.transaction
+import django.http
+import django.urls
+import fastapi
+import flask
+import httpx
+import pytest
+import sqlalchemy
+import stacks
+import test_responses
+from sqlalchemy import orm
+from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+from stacks import Account, DjangoAccount, enter, resolve
+from test_frameworks import serve_asgi
+from test_guard import UNSIGNED, make_request
+from test_responses import respond_inside
+
+import assent
+import assent.django
+import assent.fastapi
+import assent.flask
+from assent import _guarded_block, _handler_scope, _held_blocks
+from assent._blocking import run
+
+participant = test_responses.participant
+FRAMEWORKS = ["django-alias-psycopg", "django-alias-mysqlclient", "flask-session-pymysql", "fastapi-session-asyncpg"]
+
+
+@pytest.mark.parametrize("kind", FRAMEWORKS)
+@pytest.mark.parametrize("place", ["before", "after"])
+def test_a_write_beside_the_block_is_reported(participant, place, caplog):
+    async def plan(participant, handle, open_block):
+        async def write():
+            with context():
+                await participant.add(handle, 1)
+                await resolve(handle == "bank" or handle.commit())
+
+        await (write() if place == "before" else participant.read_elsewhere())
+        async with open_block():  # of an empty compensation
+            pass
+        await (write() if place == "after" else participant.read_elsewhere())
+        return 200, {}
+
+    # The first call of a view reveals the guard's setting only after an earlier write.
+    for strict, context, report, status, balance in [
+            (False, contextlib.nullcontext, "logged", 200, 101), (True, contextlib.nullcontext, "logged", 200, 101),
+            (True, assent.outside, "", 200, 101), ("all", contextlib.nullcontext, "logged", 500, 100 + (place == "before")),
+            ("all", contextlib.nullcontext, "logged", 500, 100), ("all", assent.outside, "", 200, 101)]:
+        participant.guard = type(participant.guard)(key=None, strict=strict)
+        participant.begin()
+        with stacks.expect_report(report, "before or after its guarded block", caplog):
+            assert (participant.call(plan, "compensate"), participant.read_stored()) == (status, balance)
+
+
+@pytest.mark.parametrize("kind", FRAMEWORKS)
+@pytest.mark.parametrize("place", ["before", "after"])
+def test_the_write_of_a_function_beside_the_block_is_reported(participant, place, caplog):
+    async def plan(participant, handle, open_block):
+        async def query(sql):
+            if handle == "bank":
+                with django.db.connections[handle].cursor() as cursor:
+                    cursor.execute(sql)
+            else:
+                await resolve(handle.execute(sqlalchemy.text(sql)))
+                await resolve(handle.commit())
+
+        await query(sql if place == "before" else "select 1")
+        async with open_block():
+            pass
+        await query(sql if place == "after" else "select 1")
+        return 200, {}
+
+    body = "update account set balance = balance + 1 where id = k; "
+    participant.server.run("create or replace function add_one(k varchar(64)) returns int " + (
+        f"modifies sql data begin {body}return 1; end" if "mysql" in participant.driver else f"language sql as '{body}select 1'"))
+    for function, report, balance in ("length", "", 100), ("add_one", "logged", 101):
+        participant.begin()
+        sql = f"select {function}('{participant.account}')"
+        with stacks.expect_report(report, "before or after its guarded block", caplog):
+            assert (participant.call(plan, "compensate"), participant.read_stored()) == (200, balance)
+
+
+def create_fastapi_layers(serve, visit, monkeypatch):
+    def depend():
+        visit("dependency")
+        yield
+        visit("after yield")
+
+    def respond(request: assent.fastapi.Incoming, tasks: fastapi.BackgroundTasks):
+        tasks.add_task(visit, "task")
+        serve(request)
+
+    async def surround(request, call_next):
+        visit("middleware")
+        return await call_next(request)
+
+    (app := fastapi.FastAPI()).post("/", dependencies=[fastapi.Depends(depend)])(respond)
+    app.add_middleware(assent.fastapi.JoinMiddleware, engines={}, client=assent.AsyncClient("127.0.0.1:1"), key="k" * 32)
+    app.middleware("http")(surround)
+    return app, ["middleware", "dependency", "task", "after yield"]
+
+
+def create_flask_layers(serve, visit, monkeypatch):
+    (app := flask.Flask(__name__)).post("/")(assent.flask.participant(lambda request: serve(request) or ""))
+    app.before_request(lambda: visit("before"))
+    app.after_request(lambda response: visit("after") or response)
+    app.teardown_request(lambda _: visit("teardown"))
+    return app, ["before", "after", "teardown"]
+
+
+def create_django_layers(kind, serve, visit, monkeypatch):
+    view = assent.django.participant(lambda request: serve(request) or django.http.HttpResponse())
+    for name, value in {"ROOT_URLCONF": (django.urls.path("", view),), "ASSENT_CLIENT": assent.Client("127.0.0.1:1"),
+                        "ASSENT_PROPAGATION_KEY": "k" * 32, "ASSENT_DATABASES": {}, "VISIT": visit,
+                        "MIDDLEWARE": [f"{__name__}.surround_view", "assent.django.JoinMiddleware"] * 2}.items():
+        monkeypatch.setattr(django.conf.settings, name, value, raising=False)
+    for name in "request_started", "request_finished":
+        monkeypatch.setattr(signal := getattr(django.core.signals, name), "receivers", [])
+        signal.connect(lambda name=name, **_: visit(name), weak=False)
+    return kind(), ["request_started", "before", "after", "request_finished"]
+
+
+def surround_view(get_response):
+    def call(request):
+        django.conf.settings.VISIT("before")
+        response = get_response(request)
+        django.conf.settings.VISIT("after")
+        return response
+    return call
+
+
+LAYERS = {"fastapi": create_fastapi_layers, "flask": create_flask_layers,
+          "django-wsgi": functools.partial(create_django_layers, django.core.handlers.wsgi.WSGIHandler),
+          "django-asgi": functools.partial(create_django_layers, django.core.handlers.asgi.ASGIHandler)}
+
+
+@pytest.mark.parametrize("framework", LAYERS)
+def test_a_write_around_the_handler_is_reported(framework, sqlite, monkeypatch, caplog):
+    def serve(request):
+        with guard.enter(sqlite.connect, request):  # of an empty compensation
+            pass
+
+    def visit(place):
+        if place == chosen:
+            with context(), engine.begin() as connection:
+                connection.exec_driver_sql(f"insert or ignore into account values ('{account}', 0)")
+
+    async def send_async(headers):
+        async with httpx.AsyncClient(transport=httpx.ASGITransport(app)) as http:
+            await http.post("http://test/", headers=headers)
+
+    def send(headers):
+        """In this process, so that it returns only when all layers have ended."""
+        with contextlib.suppress(assent.Error):
+            if framework in ("fastapi", "django-asgi"):
+                asyncio.run(send_async(headers))
+            else:
+                with httpx.Client(transport=httpx.WSGITransport(app)) as http:
+                    http.post("http://test/", headers=headers)
+        return bool(sqlite.run(f"select 1 from account where id = '{account}'"))
+
+    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
+    app, places = LAYERS[framework](serve, visit, monkeypatch)
+    for chosen in places:
+        _handler_scope.get_view.cache_clear()
+        follows_response = chosen in ("task", "after yield", "request_finished")  # a refusal would lose the write
+        # The third row reveals the guard's setting.
+        for strict, context, report, is_stored in [
+                (False, contextlib.nullcontext, "logged", True), (True, contextlib.nullcontext, "logged", True),
+                ("all", assent.outside, "", True), ("all", contextlib.nullcontext, "logged", follows_response)]:
+            guard, account = assent.Guard(key=None, strict=strict), secrets.token_hex(8)
+            with stacks.expect_report(report, "before or after its guarded block", caplog):
+                assert send(make_request("compensate", account, "5").headers) == is_stored, chosen
+    chosen, account = places[0], secrets.token_hex(8)
+    assert send({})  # an ordinary request is not watched
+
+
+@pytest.mark.parametrize("framework", ["fastapi", "flask", "django-wsgi", "django-asgi"])
+@pytest.mark.parametrize("status, amount, context, report", [
+    (402, 1, contextlib.nullcontext, "logged"), (200, 1, contextlib.nullcontext, ""), (402, 0, contextlib.nullcontext, ""),
+    (402, 1, assent.outside, ""),
+])
+def test_an_error_response_after_a_commit_is_reported(framework, assent_client, resources, postgresql, monkeypatch, caplog,
+                                                      status, amount, context, report):
+    def respond(response_class, name):
+        with engine.connect() as connection, context(), assent_client.transaction() as tx:
+            tx.join(postgresql.name, connection)
+            connection.exec_driver_sql(f"insert into account values ('{account}', 1)" if amount else "select 1")
+            return response_class(**{name: status})
+
+    async def send_async(path):
+        async with httpx.AsyncClient(transport=httpx.ASGITransport(app)) as http:
+            return (await http.get(f"http://test{path}")).status_code
+
+    def send(path):
+        if framework in ("fastapi", "django-asgi"):
+            return asyncio.run(send_async(path))
+        with httpx.Client(transport=httpx.WSGITransport(app)) as http:
+            return http.get(f"http://test{path}").status_code
+
+    engine, account = sqlalchemy.create_engine(postgresql.url, poolclass=sqlalchemy.NullPool), secrets.token_hex(8)
+    if framework == "fastapi":
+        (app := fastapi.FastAPI()).get("/")(lambda: respond(fastapi.Response, "status_code"))
+    elif framework == "flask":
+        (app := flask.Flask(__name__)).get("/")(lambda: respond(flask.Response, "status"))
+    else:
+        monkeypatch.setattr(django.conf.settings, "MIDDLEWARE", [])
+        monkeypatch.setattr(django.conf.settings, "ROOT_URLCONF", type("Urls", (), {"urlpatterns": [
+            django.urls.path("", lambda request: respond(django.http.HttpResponse, "status"))]}), raising=False)
+        app = django.core.handlers.wsgi.WSGIHandler() if framework == "django-wsgi" else django.core.handlers.asgi.ASGIHandler()
+    with stacks.expect_report(report, "but responds with the status 402", caplog):
+        assert send("/") == status
+    assert len(postgresql.run(f"select 1 from account where id = '{account}'")) == amount
+    with stacks.expect_report("", "but responds with the status", caplog):  # the next request has not committed
+        assert send("/unknown") == 404
+
+
+@pytest.mark.parametrize("remedy, report", [("select 1", "logged"), ("insert into account values ('{}', 1)", "")])
+def test_a_transaction_reports_an_increment_of_no_row(assent_client, bank, caplog, remedy, report):
+    first = bank.servers[0]
+    engine, missing = sqlalchemy.create_engine(first.url, poolclass=sqlalchemy.NullPool), secrets.token_hex(8)
+    with stacks.expect_report(report, "subtracted from no row of account", caplog):
+        with engine.connect() as connection, assent_client.transaction() as tx:
+            tx.join(first.name, connection)
+            for sql in bank.sql(-1), bank.sql(1).replace(bank.account, missing), remedy.format(missing):
+                connection.exec_driver_sql(sql)
+    bank.check(99, 100)
+
+
+@pytest.mark.parametrize("missing", [0, 1])
+@pytest.mark.parametrize("has_other_work", [False, True])
+def test_the_row_counts_of_drivers_decide_both_warnings(assent_client, bank, caplog, missing, has_other_work):
+    def transfer():
+        with assent_client.transaction() as tx:
+            for index, (server, connection) in enumerate(zip(bank.servers, bank.connections)):
+                tx.join(server.name, connection)
+                is_missed = index == missing or not has_other_work
+                connection.cursor().execute(bank.sql(1).replace(bank.account, "unknown") if is_missed else bank.sql(1))
+            return "", 402
+
+    (app := flask.Flask(__name__)).get("/")(transfer)
+    with stacks.expect_report("logged" * has_other_work, "subtracted from no row of account", caplog):
+        assert app.test_client().get("/").status_code == 402
+    assert ("but responds with the status 402" in caplog.text) == has_other_work
+
+
+@pytest.mark.parametrize("kind", FRAMEWORKS)
+def test_a_successful_action_without_a_write_is_reported(participant, caplog):
+    async def declare(participant, handle, open_block):
+        with assent.outside():
+            return await idle(participant, handle, open_block)
+
+    async def read(participant, handle, open_block):
+        async with open_block():
+            if handle == "bank":
+                DjangoAccount.objects.using(handle).count()
+            else:
+                await resolve(handle.get(Account, participant.account))
+        return 200, {}
+
+    idle = respond_inside(200, amount=0)
+    for strict, plan, op, report, status in [
+            (False, idle, "action", "logged", 200), (True, idle, "try", "logged", 200), ("all", idle, "action", "logged", 500),
+            ("all", declare, "action", "", 200), ("all", idle, "compensate", "", 200),
+            ("all", respond_inside(200), "try", "", 200),
+            *(("all", respond_inside(status, amount=0), "action", "", status) for status in (202, 409, 425))]:
+        participant.guard = type(participant.guard)(key=None, strict=strict)
+        participant.begin()
+        with stacks.expect_report(report, "has changed no row", caplog):
+            assert participant.call(plan, op) == status
+    for plan, report in (idle, ""), (read, "logged"), (respond_inside(200, amount=-10), ""):
+        participant.begin()
+        assert participant.call(respond_inside(200)) == 200
+        with stacks.expect_report(report, "compensate has used the database and changed no row", caplog):
+            assert participant.call(plan, "compensate") == 200
+
+
+@pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient", "fastapi-session-asyncpg"])
+@pytest.mark.parametrize("has_rival", [False, True])
+@pytest.mark.parametrize("op", ["action", "compensate"])
+def test_a_repeatable_call_loses_no_update(participant, has_rival, op):
+    async def refund(participant, handle, open_block):
+        async with open_block():
+            row = DjangoAccount.objects.using(handle).get(id=participant.account) if handle == "bank" else await resolve(
+                handle.get(Account, participant.account))
+            if rivals:
+                participant.server.run(rivals.pop())
+            row.balance -= 10
+            if handle == "bank":
+                row.save()
+        return 200, {}
+
+    participant.begin()
+    rivals = [f"update account set balance = balance + 5 where id = '{participant.account}'"] * has_rival
+    assert op == "action" or participant.call(respond_inside(200)) == 200
+    assert [participant.call(refund, op) for _ in range(1 + has_rival)] == [500] * has_rival + [200]
+    assert participant.read_stored() == (90 if op == "action" else 100) + 5 * has_rival
+
+
+@pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient", "flask-session-psycopg"])
+@pytest.mark.parametrize("rival", [0, 5])
+@pytest.mark.parametrize("way", ["consume", "action", "try"])
+def test_a_block_without_an_adapter_reports_a_lost_update(participant, rival, way, caplog):
+    participant.begin()
+    guard, name = assent.Guard(key=None, strict="all"), secrets.token_hex(8)
+    request = make_request(way, name)
+    opened = contextlib.nullcontext("bank") if participant.handle == "alias" else orm.Session(participant.engine)
+    with opened as handle, stacks.expect_report("logged" if rival else "", "overwrites a row of account", caplog):
+        with guard.consume(handle, {"id": name}, consumer="debits") if way == "consume" else guard.enter(handle, request):
+            key = participant.account
+            row = DjangoAccount.objects.using(handle).get(id=key) if handle == "bank" else handle.get(Account, key)
+            participant.server.run(f"update account set balance = balance + {rival} where id = '{key}'")
+            if way == "try" and handle != "bank":  # too late: the session returns the same object with its old values
+                row = handle.scalars(sqlalchemy.select(Account).filter_by(id=key).with_for_update()).one()
+            row.balance -= 10
+            if handle == "bank":
+                row.save()
+    assert participant.read_stored() == 90
+
+
+@pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient"])
+@pytest.mark.parametrize("changes, statuses, stored", [
+    ([], [200], 90), (["rival"], [500, 200], 95), (["rival"] * 2, [500, 500, 200], 100),
+    (["before"] * 2, [200], 90), (["inside"] * 2, [500, 200], 90),  # its own change must not fail every repetition
+])
+def test_an_object_that_precedes_the_block_loses_no_update(participant, changes, statuses, stored):
+    async def debit(participant, handle, open_block):
+        row, change = DjangoAccount.objects.using(handle).get(id=participant.account), pending and pending.pop()
+        if change == "rival":
+            participant.server.run(f"update account set balance = balance + 5 where id = '{participant.account}'")
+        elif change == "before":
+            await participant.add(handle, 1)
+        async with open_block():
+            if change == "inside":
+                await participant.add(handle, 1)
+            row.balance -= 10
+            row.save()
+        return 200, {}
+
+    participant.begin()
+    pending = list(changes)
+    assert [participant.call(debit) for _ in statuses] == statuses
+    assert participant.read_stored() == stored
+
+
+@pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient", "fastapi-session-asyncpg"])
+@pytest.mark.parametrize("value, status, is_declared, report", [
+    ("balance + 1", 200, False, "logged"), ("balance + 1", 409, False, ""), ("balance + 1", 200, True, ""), ("7", 200, False, ""),
+])
+def test_an_increment_of_no_row_beside_other_work_is_reported(participant, caplog, value, status, is_declared, report):
+    async def plan(participant, handle, open_block):
+        sql = f"update account set balance = {value} where id = 'unknown'"
+        async with open_block():
+            await participant.add(handle, 10)
+            with assent.outside() if is_declared else contextlib.nullcontext():
+                await resolve(django.db.connections[handle].cursor().execute(sql) if handle == "bank" else handle.execute(
+                    sqlalchemy.text(sql)))
+        return status, {}
+
+    participant.begin()
+    with stacks.expect_report(report, "subtracted from no row of account", caplog):
+        assert participant.call(plan) == status
+
+
+@pytest.mark.parametrize("kind", ["flask-driver-psycopg", "fastapi-owned-aiomysql", "flask-owned-psycopg"])
+@pytest.mark.parametrize("op, hits, status, report", [
+    ("action", [True], 200, ""), ("action", [False], 409, ""), ("action", [False], 200, "action or try has changed no row"),
+    ("action", [True, False], 200, "subtracted from no row"), ("compensate", [False], 200, "compensate has used the database"),
+])
+def test_the_row_counts_of_a_guarded_driver_are_checked(participant, caplog, op, hits, status, report):
+    async def plan(participant, handle, open_block):
+        async with open_block():
+            for is_hit in hits:
+                await resolve((await resolve(participant.connection.cursor())).execute(
+                    f"update account set balance = balance + 1 where id = '{participant.account * is_hit}'"))
+        return status, {}
+
+    participant.begin()
+    assert op == "action" or participant.call(respond_inside(200)) == 200
+    with stacks.expect_report("logged" * bool(report), report or "no row", caplog):
+        assert participant.call(plan, op) == status
+
+
+@pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient"])
+def test_an_advisory_lock_that_ends_before_the_commit_is_reported(participant, caplog):
+    async def plan(participant, handle, open_block):
+        async with open_block():
+            await participant.add(handle, 10)
+        django.db.connections[handle].cursor().execute(sql)
+        return 200, {}
+
+    unlock = "select pg_advisory_unlock(7)" if "psycopg" in participant.driver else "select RELEASE_LOCK('a')"
+    for sql, report in ("select 1", ""), (unlock, "logged"):
+        participant.begin()
+        with stacks.expect_report(report, "releases an advisory lock", caplog):
+            assert participant.call(plan) == 200
+
+
+@pytest.mark.parametrize("driver", ["psycopg", "asyncpg"])
+@pytest.mark.parametrize("seconds, rows, report", [(90, 1, ""), (0, 2, "logged")])
+def test_a_lock_around_a_block_protects_its_rows(postgresql, caplog, monkeypatch, driver, seconds, rows, report):
+    """The first handler responds only once the second waits for it, or has run its block."""
+    async def insert_once(request):
+        async with enter((AsyncSession if is_async else orm.Session)(engine)) as session:
+            async with enter(lock):
+                async with enter(guard.enter(session, request)):
+                    if not await resolve(session.scalar(sqlalchemy.text(f"select count(*) {of_test}"))):
+                        session.add(Account(id=prefix + secrets.token_hex(4), balance=0))
+                finished.append(request)
+            if len(finished) == 1:
+                await asyncio.to_thread(has_arrived.wait, 90) if is_async else has_arrived.wait(90)
+            has_arrived.set()
+
+    async def note_arrival(*arguments):
+        if finished and seconds:
+            threading.Timer(0.2, has_arrived.set).start()  # a block that did not wait would have run by then
+        await _held_blocks.await_held_blocks(*arguments)
+
+    def handle_blocking(request: assent.fastapi.Incoming):
+        run(insert_once(request))
+
+    async def handle_async(request: assent.fastapi.Incoming):
+        await insert_once(request)
+
+    monkeypatch.setattr(_held_blocks, "WAIT_SECONDS", seconds)
+    monkeypatch.setattr(_guarded_block, "await_held_blocks", note_arrival)
+    is_async, prefix, finished, has_arrived = driver == "asyncpg", secrets.token_hex(8), [], threading.Event()
+    of_test, url = f"from account where id like '{prefix}%'", postgresql.url.replace("psycopg", driver)
+    engine = (create_async_engine if is_async else sqlalchemy.create_engine)(url, poolclass=sqlalchemy.NullPool)
+    guard, lock = (assent.AsyncGuard(key=None), asyncio.Lock()) if is_async else (UNSIGNED, threading.Lock())
+    (app := fastapi.FastAPI()).post("/")(handle_async if is_async else handle_blocking)
+    with stacks.expect_report(report, "slow handler", caplog), serve_asgi(app) as address:
+        with httpx.Client(trust_env=False, timeout=90) as http, concurrent.futures.ThreadPoolExecutor() as pool:
+            responses = pool.map(lambda n: http.post(address, headers=make_request("action", f"{prefix}{n}", "5").headers), "ab")
+            assert [response.status_code for response in responses] == [200, 200]
+    assert postgresql.run(f"select count(*) {of_test}")[0][0] == rows

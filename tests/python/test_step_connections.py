@@ -1,0 +1,241 @@
+"""A step's own transaction beside those of its caller: locks, savepoints and other connections."""
+import concurrent.futures
+import contextlib
+import secrets
+import threading
+import time
+
+import django.db
+import fastapi
+import httpx
+import pytest
+import servers
+import sqlalchemy
+import stacks
+import test_steps
+from django.db import connections, transaction
+from sqlalchemy import orm
+from sqlalchemy.ext.asyncio import AsyncSession
+from stacks import Account, DjangoAccount, enter, resolve
+from test_frameworks import serve_asgi
+from test_propagation import KEY, create_http
+from test_steps import MAIN, expect_loss, finish, for_kinds
+
+import assent
+import assent.fastapi
+from assent import _lock_waits
+
+client, shop = test_steps.client, test_steps.shop
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+def test_a_step_is_not_part_of_the_callers_branch(shop, client, resources):
+    shop.server.run("insert into account values (%s, 0)", [other := shop.account + "+"])
+    with pytest.raises(KeyError), client.transaction() as tx:
+        tx.join("postgresql", "steps")
+        finish(shop.add(None, 1, other))
+        with transaction.atomic("steps"):
+            shop.saga(10, account=shop.account)
+        assert (shop.read(), shop.server.balance(other)) == (110, 0)
+        raise KeyError
+    shop.check(tx, "ROLLED_BACK", 100)
+    assert shop.server.balance(other) == 0
+
+
+@for_kinds(["wsgi-psycopg-postgresql", "asgi-mysqlclient-mariadb"])
+def test_a_step_that_waits_for_its_own_transaction_fails_with_the_cause(shop, client, resources):
+    with pytest.raises(django.db.OperationalError, match="its caller holds"), client.transaction(timeout_ms=600_000) as tx:
+        tx.join(shop.server.name, "steps")
+        finish(shop.add(None, 1))
+        shop.saga(10, account=shop.account)
+    shop.check(tx, "ROLLED_BACK", 100)
+
+
+@for_kinds(["fastapi-psycopg-postgresql", "fastapi-asyncpg-postgresql", "fastapi-aiomysql-mariadb"])
+def test_a_step_that_waits_for_an_enclosing_step_fails_with_the_cause(shop, client):
+    shop.inside["saga"] = lambda _: shop.call(shop.tcc, 1)
+    with pytest.raises(assent.Error, match="its caller holds"), client.transaction(timeout_ms=600_000) as tx:
+        assert shop.send((shop.saga, 10)).status_code == 500
+    shop.check(tx, "ROLLED_BACK", 100)
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+def test_a_step_may_wait_for_another_transaction(shop, client, resources, monkeypatch):
+    polls, original = threading.Semaphore(0), _lock_waits.Watch._end_wait
+    monkeypatch.setattr(_lock_waits.Watch, "_end_wait", lambda *arguments: (original(*arguments), polls.release()))
+    with contextlib.closing(shop.server.connect()) as holder, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        servers.execute(holder, f"update account set balance = balance + 1 where id = '{shop.account}'")
+        pool.submit(lambda: ([polls.acquire(timeout=120) for _ in range(2)], holder.commit()))
+        with client.transaction(timeout_ms=600_000) as tx:
+            tx.join("postgresql", "steps")
+            shop.saga(10, account=shop.account)
+    shop.check(tx, "COMMITTED", 111)
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+def test_a_wait_of_a_step_ends_at_the_deadline(shop, client, resources, monkeypatch):
+    monkeypatch.setattr(_lock_waits, "FIRST_PAUSE_SECONDS", 600)
+    with pytest.raises(django.db.OperationalError, match="that its transaction has locked"), client.transaction() as tx:
+        tx.join("postgresql", "steps")
+        finish(shop.add(None, 1))
+        tx._deadline = time.monotonic()  # a short timeout could expire before the step on a busy machine
+        shop.saga(10, account=shop.account)
+    shop.check(tx, "ROLLED_BACK", 100)
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+def test_an_atomic_that_rolls_back_silently_fails_its_step(shop, client):
+    shop.inside["saga"] = transaction.atomic("steps")(lambda _: transaction.set_rollback(True, "steps"))
+    with pytest.raises(assent.Error, match="rolled back without an exception"), client.transaction() as tx:
+        shop.send((shop.saga, 10))
+    shop.check(tx, "ROLLED_BACK", 100)
+
+
+@for_kinds(MAIN)
+def test_a_savepoint_cannot_roll_back_around_a_step(shop, client):
+    @contextlib.asynccontextmanager
+    async def open_savepoint():
+        if shop.is_django:
+            with transaction.atomic("steps"), transaction.atomic("steps"):
+                yield
+            return
+        opened = shop.engine.connect() if kind == "connection" else (AsyncSession if shop.is_async else orm.Session)(shop.engine)
+        async with enter(opened) as handle, enter(handle.begin() if kind == "begin" else handle.begin_nested()):
+            yield handle
+
+    async def skip_item():
+        with contextlib.suppress(KeyError, sqlalchemy.exc.IntegrityError):
+            async with open_savepoint() as handle:
+                await shop.call(shop.saga, 10)
+                if kind != "flush":
+                    raise KeyError
+                handle.add(Account(id=shop.account, balance=0))  # it fails when the block ends
+
+    async def keep_item():
+        async with open_savepoint():
+            await shop.call(shop.saga, 10)
+        with contextlib.suppress(KeyError):
+            async with open_savepoint():
+                raise KeyError
+
+    for kind in ["atomic"] if shop.is_django else ["session", "flush", "begin", "connection"]:
+        shop.reset()
+        with pytest.raises(assent.Error, match="rolled back, but the step saga has run inside"), client.transaction() as tx:
+            shop.send(skip_item)
+        shop.check(tx, "ROLLED_BACK", 100)
+        with client.transaction() as tx:
+            shop.send(keep_item)
+        shop.check(tx, "COMMITTED", 110)
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+def test_a_callers_savepoint_covers_the_steps_of_its_requests(shop, client, resources, caplog):
+    for call in lambda: shop.send((shop.saga, 10)), lambda: shop.saga(10, account=shop.account):
+        with pytest.raises(assent.Error, match="savepoint .* has run inside"), client.transaction() as tx:
+            tx.join("postgresql", "steps")
+            savepoint = transaction.savepoint("steps")
+            call()
+            transaction.savepoint_rollback(savepoint, "steps")
+        shop.check(tx, "ROLLED_BACK", 100)
+    with transaction.atomic("steps"):
+        with client.transaction() as tx:
+            shop.send((shop.saga, 10))
+            with contextlib.suppress(KeyError), transaction.atomic("steps"):
+                shop.send()  # without a step
+                raise KeyError
+        assert "stays committed" not in caplog.text
+        transaction.set_rollback(True, "steps")
+    shop.check(tx, "COMMITTED", 110)
+    assert "stays committed" in caplog.text
+
+
+@for_kinds(["fastapi-sqlite3-sqlite", "fastapi-asyncpg-postgresql", "asgi-mysqlclient-mariadb"])
+def test_a_savepoint_in_a_steps_own_transaction(shop, client):
+    async def use_savepoint(handle):
+        for sql in "savepoint item", None, f"{end} savepoint item":
+            if sql is None:
+                await resolve(http.post("/"))
+            elif shop.is_django:
+                connections["steps"].cursor().execute(sql)
+            else:
+                await resolve(handle.execute(sqlalchemy.text(sql)))
+
+    def respond(request):
+        vote = request.headers["Assent-Transaction"][4:39] + "=commit"
+        return httpx.Response(200, headers={"Assent-Vote": vote, "Assent-Ran-Step": "true"})
+
+    kind = httpx.AsyncClient if shop.is_async else httpx.Client
+    http = create_http("http://other", kind=kind, transport=httpx.MockTransport(respond))
+    shop.inside["saga"] = use_savepoint
+    for end in "rollback to", "release":
+        with expect_loss(end, "a step of POST .* has run inside"), client.transaction() as tx:
+            shop.send((shop.saga, 10))
+        shop.check(tx, *(("COMMITTED", 110) if end == "release" else ("ROLLED_BACK", 100)))
+
+
+@for_kinds(MAIN)
+def test_a_workers_write_fails_its_step(shop, client, caplog, monkeypatch):
+    def write():
+        with contextlib.suppress(assent.Error):
+            if shop.is_django:
+                with contextlib.closing(connections["steps"]):
+                    return DjangoAccount.objects.using("steps").create(id=shop.account + "+", balance=1)
+            with engine.begin() as connection:
+                connection.execute(sqlalchemy.insert(Account).values(id=shop.account + "+", balance=1))
+
+    engine = sqlalchemy.create_engine(shop.server.url, poolclass=sqlalchemy.NullPool)
+    with stacks.Workers() as workers:
+        for way in workers.WAYS:
+            shop.inside["saga"] = lambda _: workers.run(way, write)
+            with pytest.raises(assent.Error, match="a thread's write"), client.transaction() as tx:
+                shop.send((shop.saga, 10))
+            shop.check(tx, "ROLLED_BACK", 100)
+        assert not shop.server.run("select 1 from account where id = %s", [shop.account + "+"])
+        if not shop.is_async:  # one that was waiting for work cannot be told from an independent job
+            engine, requested = getattr(shop, "engine", None), threading.Event()
+            waiting = workers.pool.submit(lambda: requested.wait(120) and write())
+            shop.inside["saga"] = lambda _: requested.set() or waiting.exception()
+            monkeypatch.setattr(assent._scope.background, "_reported", set())
+            with stacks.expect_report("logged", "a thread without a request", caplog), client.transaction():
+                shop.send((shop.saga, 10))
+
+
+@for_kinds(["fastapi-psycopg-postgresql"])
+def test_a_step_that_changes_another_session_fails_before_its_commit(shop, client):
+    with orm.Session(shop.engine) as other:
+        row = other.get(Account, shop.account)
+        shop.inside["saga"] = lambda _: setattr(row, "balance", row.balance + 1)
+        for _ in range(2):  # the session keeps its transaction
+            with pytest.raises(assent.Error, match="has uncommitted changes"), client.transaction() as tx:
+                shop.send((shop.saga, 10))
+            shop.check(tx, "ROLLED_BACK", 100)
+    assert ("undo", 10) not in shop.events
+
+
+@for_kinds(["wsgi-psycopg-postgresql", "asgi-mysqlclient-mariadb"])
+def test_a_write_by_a_steps_hook_is_logged(shop, client, caplog):
+    def write():
+        DjangoAccount.objects.using("steps").create(id=secrets.token_hex(8), balance=0)
+
+    for hook, report in (write, "logged"), (assent.outside()(write), ""), (DjangoAccount.objects.using("steps").count, ""):
+        shop.inside["saga"] = lambda _: transaction.on_commit(hook, "steps")
+        with stacks.expect_report(report, "a hook has written", caplog), client.transaction():
+            shop.send((shop.saga, 10))
+
+
+def test_requests_leave_a_connection_of_the_pool_to_their_steps(client, resources):
+    def touch(session):
+        session.execute(sqlalchemy.text("select 1"))
+
+    def order(_):
+        with client.transaction(wait=90):
+            http.post("/")
+
+    engine, app = sqlalchemy.create_engine(resources[0].url, pool_size=2, max_overflow=0, pool_timeout=60), fastapi.FastAPI()
+    with serve_asgi(app) as url, create_http(url) as http, concurrent.futures.ThreadPoolExecutor(4) as pool:
+        steps = assent.Steps(engine, url=url, key=KEY)
+        step = steps.saga_step(compensate=touch)(touch)
+        app.post("/")(lambda: (time.sleep(0.1), step()))
+        app.add_middleware(assent.fastapi.JoinMiddleware, engines={"postgresql": engine}, steps=steps, client=client)
+        list(pool.map(order, range(4)))
+    engine.dispose()
