@@ -16,6 +16,7 @@ import assent.client.GuardContext;
 import assent.client.OutboxWriter;
 import assent.client.Payload;
 import assent.client.Step;
+import assent.jta.AssentJta;
 import assent.spring.StarterTest.Account;
 import assent.test.LossyProxy;
 import assent.test.World;
@@ -38,6 +39,7 @@ import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.BitSet;
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -767,6 +769,24 @@ class OutboxTest {
             client.post(payload > 0 ? "/transaction/commit" : "/transaction/rollback", Map.of("xid", xid));
         }
         assertDelivered(1);
+    }
+
+    /** Another cluster drains the namespace's table. */
+    @Test
+    void aPreparedMessageOfAnXaBranchIsSentBelowFeatureLevel22() throws Exception {
+        CLIENT.post("/resource/bank-b/outbox/create", Map.of());
+        World.sql(MARIADB).update("insert into assent_outboxes values ('older', 'another', '', '', '', 'other', 0, '')");
+        try (LossyProxy proxy = new LossyProxy("/transaction/message/prepare",
+                Collections.nCopies(4, LossyProxy.Fault.LEVEL_21).toArray(LossyProxy.Fault[]::new));
+                AssentJta jta = new AssentJta(World.client("older"))) {
+            DataSource pool = jta.dataSource("bank-b", World.xa(MARIADB), 1);
+            Outbox outbox = new Outbox(AssentClient.builder(proxy.address()).namespace("older").build(), "bank-b", pool);
+            for (int payload : new int[] {-1, 1}) {
+                run(new AssentTransactionManager(jta), TransactionDefinition.PROPAGATION_REQUIRED, payload > 0,
+                        () -> outbox.send(url, key, payload));
+            }
+            assertDelivered(1);
+        }
     }
 
     private static void beforeCommit(Runnable work) {
