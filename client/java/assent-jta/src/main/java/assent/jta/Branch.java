@@ -1,9 +1,6 @@
 package assent.jta;
 
-import assent.client.AssentClient;
 import java.lang.System.Logger.Level;
-import java.util.HashMap;
-import java.util.Map;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 
@@ -119,24 +116,14 @@ final class Branch {
         }
     }
 
-    /** After a repeated commit, {@code XAER_NOTA} more likely shows that an earlier one has succeeded. */
-    boolean hasFailedForGood() {
-        return errorCode() == XAException.XAER_RMERR && hasVanished();
+    /** Whether a commit has found nothing. That usually means that another instance was faster, unless one has failed here. */
+    boolean hasFailedForGood(boolean isRepeated) {
+        return (isRepeated || errorCode() == XAException.XAER_RMERR) && hasVanished();
     }
 
     /** The error of the last {@link #finish}, or null. */
     Exception error() {
         return error;
-    }
-
-    /** Tells the cluster that a branch at an application resource has ended. */
-    void report(AssentClient client, String xid, String name, Ending ending) {
-        Map<String, Object> fields = new HashMap<>(Map.of("xid", xid, "branch", name));
-        if (ending != Ending.AS_DECIDED) {
-            fields.put("outcome", ending == Ending.UNVERIFIED ? "UNVERIFIED" : "HEURISTIC");
-            fields.put("error", resource.name() + " ended the branch with the XA error " + errorCode());
-        }
-        client.post("/transaction/finished", fields, null);
     }
 
     /** Lets the resource discard its record of a heuristic outcome, if {@code cause} reported one. */
@@ -162,7 +149,7 @@ final class Branch {
         return code >= XAException.XA_RBBASE && code <= XAException.XA_RBEND;
     }
 
-    private int errorCode() {
+    int errorCode() {
         return error instanceof XAException e ? e.errorCode : XAException.XAER_RMFAIL;
     }
 

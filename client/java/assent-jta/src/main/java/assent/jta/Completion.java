@@ -625,11 +625,9 @@ final class Completion {
     }
 
     private void report(Map<Branch, Ending> endings) {
-        for (Branch branch : registered) {
-            if (branch.application && endings.get(branch) != Ending.PENDING) {
-                branch.report(client, xid, branch.id.bqual(), endings.get(branch));
-            }
-        }
+        List<Branch> ended = registered.stream().filter(each -> each.application && endings.get(each) != Ending.PENDING).toList();
+        ended.forEach(branch -> jta.recovery().noteEnding(xid, branch.id.bqual(), branch, endings.get(branch)));
+        ended.forEach(branch -> jta.recovery().report(xid, branch.id.bqual()));
     }
 
     private boolean attempt(Runnable request) {

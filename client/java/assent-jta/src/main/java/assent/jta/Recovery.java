@@ -11,6 +11,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Queue;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.stream.Collectors;
 import javax.transaction.xa.XAException;
@@ -21,6 +22,8 @@ final class Recovery {
     private final AssentClient client;
     private final Queue<Branch> adopted = new ConcurrentLinkedQueue<>();
     private final Map<Resource, Set<BranchId>> lastScan = new HashMap<>();
+    /** By xid and branch, the outcomes that the cluster lacks. A resource keeps no record of most. */
+    private final Map<List<String>, Map<String, String>> unreported = new ConcurrentHashMap<>();
 
     /** A branch that the cluster has decided and still waits for. */
     private record Awaited(String xid, String branch, String preparedId) {
@@ -33,6 +36,22 @@ final class Recovery {
     /** Takes a prepared branch with its connection, because some drivers roll back when that is closed. */
     void adopt(Branch branch) {
         adopted.add(branch);
+    }
+
+    /** Keeps an ending against the decision until {@link #report} succeeds. */
+    void noteEnding(String xid, String name, Branch branch, Ending ending) {
+        if (ending != Ending.AS_DECIDED) {
+            unreported.put(List.of(xid, name), Map.of("xid", xid, "branch", name,
+                    "outcome", ending == Ending.UNVERIFIED ? "UNVERIFIED" : "HEURISTIC",
+                    "error", branch.resource.name() + " ended the branch with the XA error " + branch.errorCode()));
+        }
+    }
+
+    /** Tells the cluster that a branch at an application resource has ended. */
+    void report(String xid, String name) {
+        client.post("/transaction/finished", unreported.getOrDefault(List.of(xid, name), Map.of("xid", xid, "branch", name)),
+                null);
+        unreported.remove(List.of(xid, name));
     }
 
     /** One round for one resource; rounds run on one thread. */
@@ -70,7 +89,7 @@ final class Recovery {
         for (Awaited branch : awaited) {
             BranchId withoutIncarnation = BranchId.compose(tag, client.namespace(), branch.xid, "", branch.branch);
             if (!open.contains(branch.preparedId) && !prepared.contains(withoutIncarnation)) {
-                client.post("/transaction/finished", Map.of("xid", branch.xid, "branch", branch.branch), null);
+                report(branch.xid, branch.branch);
             }
         }
     }
@@ -90,8 +109,9 @@ final class Recovery {
         if (!decision.equals("COMMIT") && !decision.equals("ROLLBACK")) {
             return false;
         }
+        boolean isRepeated = branch.error() != null;
         Ending ending = branch.finish(decision.equals("COMMIT"));
-        if (decision.equals("COMMIT") && ending == Ending.PENDING && branch.hasFailedForGood()) {
+        if (decision.equals("COMMIT") && ending == Ending.PENDING && branch.hasFailedForGood(isRepeated)) {
             ending = Ending.UNVERIFIED;
         }
         AssentJta.LOG.log(ending == Ending.AS_DECIDED ? Level.INFO : Level.WARNING, "{0} of {1}: {2}", decision, branch,
@@ -102,7 +122,8 @@ final class Recovery {
         if (ending != Ending.AS_DECIDED && answer.path("presumed").asBoolean()) {
             return false; // the cluster has no branch to flag, so the resource keeps the only record
         } else if (ending != Ending.AS_DECIDED) {
-            branch.report(client, answer.path("xid").asText(), answer.path("branch").asText(), ending);
+            noteEnding(answer.path("xid").asText(), answer.path("branch").asText(), branch, ending);
+            report(answer.path("xid").asText(), answer.path("branch").asText());
         }
         branch.forgetAfter(branch.error());
         return true;
