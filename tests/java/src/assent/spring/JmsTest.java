@@ -4,7 +4,9 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import assent.jta.AssentJms;
 import assent.jta.AssentJta;
+import assent.jta.AssentPropagation;
 import assent.test.World;
 import jakarta.jms.Connection;
 import jakarta.jms.ConnectionFactory;
@@ -13,12 +15,17 @@ import jakarta.jms.MessageListener;
 import jakarta.jms.MessageProducer;
 import jakarta.jms.Session;
 import jakarta.transaction.RollbackException;
+import jakarta.transaction.Transaction;
+import java.net.URI;
+import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.logging.Logger;
+import org.apache.activemq.artemis.jms.client.ActiveMQXAConnectionFactory;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
@@ -154,5 +161,36 @@ class JmsTest {
             assertTrue(!hasWarnedEarly && WARNINGS.toString().contains("precedes its transaction"), WARNINGS::toString);
         }
         assertQueued("before", "apart");
+    }
+
+    /** Its own manager runs no round of recovery, and that of the application needs two, which take 10 seconds. */
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void theMessageOfAJoinedRequestFollowsTheDecision(boolean commits) throws Exception {
+        int account = World.openAccount(World.POSTGRESQL);
+        try (AssentJta jta = new AssentJta(World.CLIENT, Duration.ofMinutes(2), Duration.ofHours(1));
+                ActiveMQXAConnectionFactory broker = new ActiveMQXAConnectionFactory(World.broker())) {
+            JmsTemplate joined = new JmsTemplate(AssentJms.connectionFactory(jta, "jms", broker));
+            AssentPropagation propagation = new AssentPropagation(jta, List.of("k".repeat(32)));
+            jta.begin();
+            String xid = jta.getTransactionKey();
+            World.add(jta.dataSource("bank-a", World.xa(World.POSTGRESQL), 1), account, 1);
+            AssentPropagation.Call call = propagation.beginCall("POST", URI.create("http://shop/orders"));
+            Transaction caller = jta.suspend();
+            AssentPropagation.Joined request = propagation.join(call.header(), "POST", List.of("/orders"));
+            String nested = jta.getTransactionKey();
+            joined.convertAndSend(queue, "order");
+            request.vote();
+            jta.resume(caller);
+            call.end(200, Map.of(AssentPropagation.VOTE_HEADER, request.voteHeader())::get);
+            if (commits) {
+                jta.commit();
+                assertEquals("COMMITTED", World.CLIENT.status(nested).status());
+            } else {
+                jta.rollback();
+            }
+            assertEquals(commits ? "COMMITTED" : "ROLLED_BACK", World.awaitEnd(World.CLIENT, xid));
+        }
+        assertQueued(commits ? new String[] {"order"} : new String[0]);
     }
 }

@@ -32,6 +32,7 @@ import java.util.concurrent.CopyOnWriteArraySet;
 import java.util.concurrent.Future;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.ThreadFactory;
+import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
@@ -64,7 +65,8 @@ public final class AssentJta
     private final Map<String, Resource> resources = new ConcurrentHashMap<>();
     private final List<Runnable> closers = new CopyOnWriteArrayList<>();
     private final ScheduledThreadPoolExecutor timers = new ScheduledThreadPoolExecutor(1, daemons("timeout"));
-    private final ScheduledThreadPoolExecutor recoverer = new ScheduledThreadPoolExecutor(1, daemons("recovery"));
+    private final ScheduledThreadPoolExecutor recoverer = new ScheduledThreadPoolExecutor(1, daemons("recovery"),
+            new ThreadPoolExecutor.DiscardPolicy());
     private final Reporter reporter = new Reporter();
     private final UnseenWrites unseenWrites = new UnseenWrites(this);
     private final Statistics statistics = new Statistics();
@@ -86,7 +88,7 @@ public final class AssentJta
         }
         this.client = Objects.requireNonNull(client, "client");
         this.defaultTimeout = defaultTimeout;
-        this.recovery = new Recovery(client);
+        this.recovery = new Recovery(client, recoverer);
         this.escapeLog = new EscapeLog(client);
         try {
             this.geronimo = new TransactionManagerImpl();

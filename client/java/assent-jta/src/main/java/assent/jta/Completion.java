@@ -572,6 +572,9 @@ final class Completion {
         } else {
             handOver(branch);
         }
+        if (branch.application) {
+            jta.recovery().follow(xid, branch);
+        }
     }
 
     private void commitAlone(List<Branch> writers) throws XAException {

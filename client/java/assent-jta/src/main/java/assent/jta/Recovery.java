@@ -13,13 +13,20 @@ import java.util.Queue;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.ScheduledExecutorService;
+import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 
 /** Finishes the branches that any instance of the application has left at application resources. */
 final class Recovery {
+    private static final long PAUSE_MS_MAX = 500;
+    /** So long a voted branch waits for the others after the decision, so that a message does not overtake its rows. */
+    private static final long ORDER_WAIT_MS = 1500;
+
     private final AssentClient client;
+    private final ScheduledExecutorService thread;
     private final Queue<Branch> adopted = new ConcurrentLinkedQueue<>();
     private final Map<Resource, Set<BranchId>> lastScan = new HashMap<>();
     /** By xid and branch, the outcomes that the cluster lacks. A resource keeps no record of most. */
@@ -29,13 +36,46 @@ final class Recovery {
     private record Awaited(String xid, String branch, String preparedId) {
     }
 
-    Recovery(AssentClient client) {
+    Recovery(AssentClient client, ScheduledExecutorService thread) {
         this.client = client;
+        this.thread = thread;
     }
 
     /** Takes a prepared branch with its connection, because some drivers roll back when that is closed. */
     void adopt(Branch branch) {
         adopted.add(branch);
+    }
+
+    /** Finishes the branch of a joined request soon after the decision, because its caller waits for that. */
+    void follow(String xid, Branch branch) {
+        schedulePoll(xid, branch, 10, ORDER_WAIT_MS);
+    }
+
+    private void schedulePoll(String xid, Branch branch, long pauseMs, long orderWaitMs) {
+        thread.schedule(() -> {
+            JsonNode tree = client.get("/transaction/" + xid + "/tree"); // after any exception, the rounds take over
+            String status = tree.at("/nodes/0/status").asText();
+            boolean waits = status.equals("COMMITTING") && orderWaitMs > 0 && countPending(tree.path("root").asText()) > 1;
+            if (waits || status.equals("PREPARING")) {
+                schedulePoll(xid, branch, Math.min(pauseMs * 3 / 2, PAUSE_MS_MAX), orderWaitMs - (waits ? pauseMs : 0));
+            } else if (branch.lease == null) {
+                branch.resource.connector().connect(xa -> {
+                    if (finish(new Branch(branch.resource, true, branch.id, xa, null))) {
+                        report(xid, branch.id.bqual());
+                    }
+                });
+            } else if (adopted.contains(branch) && finish(branch)) {
+                adopted.remove(branch);
+                branch.release(false);
+                report(xid, branch.id.bqual());
+            }
+            return null;
+        }, pauseMs, TimeUnit.MILLISECONDS);
+    }
+
+    private int countPending(String root) {
+        return client.get("/transaction/" + BranchId.encode(root) + "/tree").findValues("pendingCount").stream()
+                .mapToInt(JsonNode::asInt).sum();
     }
 
     /** Keeps an ending against the decision until {@link #report} succeeds. */
