@@ -25,6 +25,7 @@ from django.db.models import Model
 from django.db.utils import ConnectionRouter
 from django.http.response import HttpResponseBase
 
+from . import _methods
 from ._blocking import is_blocking, run
 from ._enclosing import Enclosing
 from ._error_responses import current_outcome
@@ -543,15 +544,9 @@ def send_response(original: Callable[..., Any], handler: Any, response: Any, sen
 
 
 def replace_method(owner: type, name: str, replacement: Callable[..., Any]) -> None:
-    original = vars(owner).get(name)
-    if original is None:
+    if name not in vars(owner):
         raise ImportError(f"assent does not support Django {django.__version__}: {owner.__name__}.{name} is missing")
-
-    @functools.wraps(original)
-    def method(*args: Any, **options: Any) -> Any:
-        return replacement(original, *args, **options)
-
-    setattr(owner, name, method)
+    _methods.replace_method(owner, name, replacement)
 
 
 for method_name in "_execute", "_executemany", "callproc":

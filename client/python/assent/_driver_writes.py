@@ -17,6 +17,7 @@ from typing import Any
 from ._call_sites import check_consumer_write, consumers
 from ._foreign import has_written
 from ._local import Local, enlisted
+from ._methods import replace_method
 from ._missed_rows import ENDED_BY_DRIVER, get_outside_transaction, transactions
 from ._postgresql import Psycopg2
 from ._psycopg_hooks import PSYCOPG2_METHODS
@@ -37,7 +38,16 @@ METHODS = *PSYCOPG2_METHODS, "copy"
 ASYNCPG_METHODS = *METHODS, "fetch", "fetchrow", "fetchval", "fetchmany", "copy_to_table", "copy_records_to_table"
 ROUTINE = re.compile(r"(?:call|do)\b")
 EMPTY_RESULTS = "UPDATE 0", "DELETE 0"
-WRAPPERS = ("psycopg", "pymysql", "MySQLdb", "aiomysql", "asyncpg", "assent._psycopg_hooks", __name__)
+WRAPPERS = (
+    "psycopg",
+    "pymysql",
+    "MySQLdb",
+    "aiomysql",
+    "asyncpg",
+    "assent._psycopg_hooks",
+    "assent._methods",
+    __name__,
+)
 OTHER_CONNECTION = (
     "a block writes through a driver's connection that is not part of it, so no rollback undoes that write and a "
     f"repetition makes it again: use the block's connection or join this one first, {REMEDY}"
@@ -130,22 +140,18 @@ def watch_module(name: str) -> None:
                 setattr(kind, method, wrap_method(getattr(kind, method)))
 
 
+def check_commit(commit: Callable[..., Any], connection: Any, /, *args: Any, **options: Any) -> Any:
+    if id(connection) not in enlisted and (known := transactions.get(id(connection))) and known.has_message:
+        warn_once(ENDED_BY_DRIVER)
+    return commit(connection, *args, **options)
+
+
 @functools.cache
 def watch_commits(kind: type) -> None:
     """Of a class of connections to MariaDB and MySQL, whose begin() commits too."""
-
-    def wrap(original: Callable[..., Any]) -> Callable[..., Any]:
-        @functools.wraps(original)
-        def end(connection: Any, /, *args: Any, **options: Any) -> Any:
-            if id(connection) not in enlisted and (known := transactions.get(id(connection))) and known.has_message:
-                warn_once(ENDED_BY_DRIVER)
-            return original(connection, *args, **options)
-
-        return end
-
     for name in "begin", "commit":
-        if hasattr(kind, name) and not inspect.iscoroutinefunction(original := getattr(kind, name)):
-            setattr(kind, name, wrap(original))
+        if hasattr(kind, name) and not inspect.iscoroutinefunction(getattr(kind, name)):
+            replace_method(kind, name, check_commit)
 
 
 @functools.lru_cache(maxsize=100)
@@ -190,22 +196,16 @@ def watch_psycopg2(module: Any) -> None:
 @functools.cache
 def watch_queries(kind: Any) -> None:
     """Of a class of connections to MariaDB and MySQL, on which `query()` runs a statement without a cursor."""
-    original = kind.query
 
-    @functools.wraps(original)
-    def query(connection: Any, sql: Any, /, *args: Any, **options: Any) -> Any:
-        result = original(connection, sql, *args, **options)
-        if (
-            isinstance(current.get(), Block)
-            and id(connection) not in enlisted
-            and type(sql) is str
-            and WRITE.match(read_start(sql))
-        ):
+    def check_query(query: Callable[..., Any], connection: Any, sql: Any, /, *args: Any, **options: Any) -> Any:
+        result = query(connection, sql, *args, **options)
+        is_other = isinstance(current.get(), Block) and id(connection) not in enlisted
+        if is_other and type(sql) is str and WRITE.match(read_start(sql)):
             cursor = types.SimpleNamespace(connection=connection, rowcount=connection.affected_rows(), description=None)
             check_statement(cursor, "query", sql, result)
         return result
 
-    kind.query = query
+    replace_method(kind, "query", check_query)
 
 
 def watch_drivers() -> None:

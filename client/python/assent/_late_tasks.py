@@ -7,6 +7,7 @@ import functools
 from collections.abc import Callable
 from typing import Any
 
+from ._methods import replace_method
 from ._scope import check_abandoned
 
 # By package: a method that every statement calls, and what the application holds if a statement would commit.
@@ -23,14 +24,12 @@ def watch_class(kind: type) -> None:
     if package not in METHODS or METHODS[package][0] not in vars(kind):
         return
     name, find_handle = METHODS[package]
-    original = vars(kind)[name]
 
-    @functools.wraps(original)
-    def method(connection: Any, *args: Any, **options: Any) -> Any:
+    def check(original: Callable[..., Any], connection: Any, /, *args: Any, **options: Any) -> Any:
         check_abandoned(lambda: find_handle(connection))
         return original(connection, *args, **options)
 
-    setattr(kind, name, method)
+    replace_method(kind, name, check)
 
 
 def watch_connection(connection: Any) -> None:

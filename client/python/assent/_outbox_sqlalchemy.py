@@ -20,9 +20,10 @@ from ._database import list_classes
 from ._drivers import wrap_connection
 from ._errors import Error
 from ._local import enlisted
+from ._methods import replace_method
 from ._missed_rows import forget_message
 from ._outbox import Pending
-from ._outbox_unlocked import ASSIGNMENTS, get_assignments, watch_flushes
+from ._outbox_unlocked import ASSIGNMENTS, check_flush, get_assignments
 from ._scope import log, warn_once
 from ._sql_text import LOCKING_READ
 from ._sqlalchemy_drops import check_last_detached, last_detached
@@ -56,7 +57,7 @@ lost: weakref.WeakSet[Pending] = weakref.WeakSet()
 # Those among them that are only a savepoint in the transaction of their connection.
 savepoints: weakref.WeakKeyDictionary[object, Pending] = weakref.WeakKeyDictionary()
 
-watch_flushes()
+replace_method(Session, "flush", check_flush)
 
 
 def decide(pending: Pending) -> bool:

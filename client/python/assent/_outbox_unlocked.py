@@ -4,7 +4,6 @@ SQLAlchemy does not write a value that equals the one it has loaded.  Another tr
 since, and sent its own message.  Then the later message describes a value that the row does not have.
 """
 
-import functools
 import re
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
@@ -62,14 +61,8 @@ def get_assignments(session: Session) -> Assignments:
     return assignments
 
 
-def watch_flushes() -> None:
+def check_flush(flush: Callable[..., None], session: Session, /, *args: Any, **options: Any) -> None:
     """A listener could not be added by a send that is itself in `before_flush`."""
-    original = Session.flush
-
-    @functools.wraps(original)
-    def flush(self: Session, /, *args: Any, **options: Any) -> None:
-        if self.identity_map.check_modified():
-            get_assignments(self).check(self)
-        original(self, *args, **options)
-
-    Session.flush = flush  # type: ignore[method-assign,assignment]
+    if session.identity_map.check_modified():
+        get_assignments(session).check(session)
+    flush(session, *args, **options)

@@ -494,7 +494,7 @@ def get_transaction() -> "BaseTransaction | None":
 
 
 @contextlib.contextmanager
-def enter_scope(scope: Scope) -> Iterator[None]:
+def enter_scope(scope: Scope | None) -> Iterator[None]:
     previous = current.get()
     current.set(scope)
     try:

@@ -11,6 +11,7 @@ import sqlalchemy
 from sqlalchemy import Connection, Engine, Pool, QueuePool
 from sqlalchemy.orm import InstanceState, Session, SessionTransaction
 
+from ._methods import replace_method
 from ._scope import warn_once
 
 Connect = Callable[[Any, Any], Connection]  # takes an engine or connection, and execution options
@@ -73,14 +74,12 @@ def listen_to_changes(
 
 def listen_to_closing(listener: Callable[[Connection, Any], None]) -> None:
     """No event precedes the closing of a cursor, whose errors SQLAlchemy only logs."""
-    original = Connection._safe_close_cursor
 
-    @functools.wraps(original)
-    def close_cursor(connection: Connection, cursor: Any) -> None:
+    def close_cursor(close: Callable[..., None], connection: Connection, cursor: Any) -> None:
         listener(connection, cursor)
-        original(connection, cursor)
+        close(connection, cursor)
 
-    Connection._safe_close_cursor = close_cursor  # type: ignore[method-assign,assignment]
+    replace_method(Connection, "_safe_close_cursor", close_cursor)
 
 
 def renew_savepoint(connection: Connection) -> None:

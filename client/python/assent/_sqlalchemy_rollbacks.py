@@ -18,6 +18,7 @@ from ._enclosing import Enclosing
 from ._foreign import has_written, is_insert
 from ._handler import identify_caller
 from ._local import check_other_connection, enlisted, find_markers, finish_results, follow_statement
+from ._methods import replace_method
 from ._missed_rows import ENDED_BY_DRIVER, forget_transaction, get_outside_transaction, transactions
 from ._savepoints import Effect, Span, find_scope, record_effect
 from ._scope import Block, Scope, current, warn_once
@@ -252,19 +253,14 @@ def end_session_watch(session: Session, transaction: SessionTransaction) -> None
         watch.end()
 
 
-def wrap_close(original: Callable[[Session], None]) -> Callable[[Session], None]:
+def close_session(close: Callable[[Session], None], session: Session) -> None:
     """No event precedes the loss of the pending changes."""
-
-    @functools.wraps(original)
-    def close(session: Session) -> None:
-        if (watch := find_watch(session.get_transaction())) is None or not watch.is_open:
-            return original(session)
-        watch.note_exception()
-        had_pending_changes = has_pending_changes(session)
-        original(session)
-        return watch.note_close(had_pending_changes)
-
-    return close
+    if (watch := find_watch(session.get_transaction())) is None or not watch.is_open:
+        return close(session)
+    watch.note_exception()
+    had_pending_changes = has_pending_changes(session)
+    close(session)
+    return watch.note_close(had_pending_changes)
 
 
 def wrap_async_close(original: Callable[..., Any]) -> Callable[..., Any]:
@@ -278,7 +274,7 @@ def wrap_async_close(original: Callable[..., Any]) -> Callable[..., Any]:
 
 
 for method_name in {"close", "reset"} & vars(Session).keys():
-    setattr(Session, method_name, wrap_close(vars(Session)[method_name]))
+    replace_method(Session, method_name, close_session)
 
 
 @functools.cache

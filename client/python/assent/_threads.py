@@ -13,9 +13,8 @@ from collections.abc import Callable
 from typing import Any
 
 from ._handler import current_handler
+from ._methods import replace_method
 from ._scope import REMEDY, Scope, Spawned, current, enter_scope, install_framework_hooks, warn_once
-
-start_thread = threading.Thread.start
 
 
 def prepare_thread() -> Spawned | None:
@@ -26,19 +25,14 @@ def prepare_thread() -> Spawned | None:
 
 
 def run_spawned(scope: Spawned, function: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
-    previous = current.set(current.get() or scope)
-    try:
+    with contextlib.closing(scope), enter_scope(current.get() or scope):
         return function(*args, **options)
-    finally:
-        current.reset(previous)
-        scope.close()
 
 
-@functools.wraps(start_thread)
-def start(thread: threading.Thread) -> None:
+def start_thread(start: Callable[..., None], thread: threading.Thread) -> None:
     if not thread.name.startswith("assent-") and (scope := prepare_thread()):
         vars(thread)["run"] = functools.partial(run_spawned, scope, thread.run)
-    start_thread(thread)
+    start(thread)
 
 
 class Worker(Scope):
@@ -59,38 +53,23 @@ def run_in_process(function: Callable[..., Any], /, *args: Any, **options: Any) 
         return function(*args, **options)
 
 
-def watch_process_pool(kind: type, name: str) -> None:
-    original = getattr(kind, name)
-
-    @functools.wraps(original)
-    def submit(pool: Any, /, *args: Any, **options: Any) -> Any:
-        if args and (scope := current.get()) and (origin := scope.get_origin()) and origin.is_watching():
-            args = functools.partial(run_in_process, args[0]), *args[1:]
-        return original(pool, *args, **options)
-
-    setattr(kind, name, submit)
+def submit_to_process(submit: Callable[..., Any], pool: Any, /, *args: Any, **options: Any) -> Any:
+    if args and (scope := current.get()) and (origin := scope.get_origin()) and origin.is_watching():
+        args = functools.partial(run_in_process, args[0]), *args[1:]
+    return submit(pool, *args, **options)
 
 
-def watch_pool(kind: type, name: str) -> None:
-    """The first argument of the method is the work."""
-    original = getattr(kind, name)
-
-    @functools.wraps(original)
-    def submit(pool: Any, /, *args: Any, **options: Any) -> Any:
-        if not args or (scope := prepare_thread()) is None:
-            return original(pool, *args, **options)
-        previous = current.set(None)  # a worker that the pool starts now will also serve others
-        try:
-            return original(pool, functools.partial(run_spawned, scope, args[0]), *args[1:], **options)
-        finally:
-            current.reset(previous)
-
-    setattr(kind, name, submit)
+def submit_to_thread(submit: Callable[..., Any], pool: Any, /, *args: Any, **options: Any) -> Any:
+    """The first of `args` is the work."""
+    if not args or (scope := prepare_thread()) is None:
+        return submit(pool, *args, **options)
+    with enter_scope(None):  # a worker that the pool starts now will also serve others
+        return submit(pool, functools.partial(run_spawned, scope, args[0]), *args[1:], **options)
 
 
-threading.Thread.start = start  # type: ignore[method-assign,assignment]
-watch_pool(concurrent.futures.ThreadPoolExecutor, "submit")
-watch_process_pool(concurrent.futures.ProcessPoolExecutor, "submit")
+replace_method(threading.Thread, "start", start_thread)
+replace_method(concurrent.futures.ThreadPoolExecutor, "submit", submit_to_thread)
+replace_method(concurrent.futures.ProcessPoolExecutor, "submit", submit_to_process)
 for method_name in "apply_async", "map", "map_async", "imap", "imap_unordered", "starmap", "starmap_async":
-    watch_pool(multiprocessing.pool.ThreadPool, method_name)  # first, because it inherits the methods
-    watch_process_pool(multiprocessing.pool.Pool, method_name)
+    replace_method(multiprocessing.pool.ThreadPool, method_name, submit_to_thread)  # first, because it inherits them
+    replace_method(multiprocessing.pool.Pool, method_name, submit_to_process)

@@ -12,6 +12,7 @@ from ._call import read_wsgi_target
 from ._error_responses import read_status
 from ._handler import FinalResponse, Handler, wrap_view
 from ._handler_scope import get_handler_scope, watch_wsgi_call
+from ._methods import replace_method
 from ._propagation import REFUSAL_HEADER
 
 __all__ = ["participant", "read_request"]
@@ -39,40 +40,33 @@ def _describe_response(result: Any) -> tuple[int, object]:
     return status, body.encode() if isinstance(body, str) else body
 
 
-_dispatch_request, _finalize_request = flask.Flask.dispatch_request, flask.Flask.finalize_request
-_call_application = flask.Flask.__call__
-
-
-@functools.wraps(_call_application)
-def _watch_request(app: flask.Flask, environ: dict[str, Any], start_response: Any) -> Any:
+def _watch_request(call: Callable[..., Any], app: flask.Flask, environ: dict[str, Any], start_response: Any) -> Any:
     def start_checked(status: str, *args: Any, **options: Any) -> Any:
         if scope := get_handler_scope():
             scope.check_status(int(status[:3]))
         return start_response(status, *args, **options)
 
     with watch_wsgi_call(environ):
-        return _call_application(app, environ, start_checked if get_handler_scope() else start_response)
+        return call(app, environ, start_checked if get_handler_scope() else start_response)
 
 
-@functools.wraps(_dispatch_request)
-def _dispatch_with_handler(app: flask.Flask, *args: Any) -> Any:
+def _dispatch_with_handler(original: Callable[..., Any], app: flask.Flask, *args: Any) -> Any:
     """A view without `participant` also decides its commit."""
-    dispatch = functools.partial(_dispatch_request, app, *args)
+    dispatch = functools.partial(original, app, *args)
     is_call = "HTTP_ASSENT_OP" in flask.request.environ
     return Handler(_describe_response, is_declared=False).call(dispatch) if is_call else dispatch()
 
 
-@functools.wraps(_finalize_request)
-def _check_response(app: flask.Flask, *args: Any, **options: Any) -> Any:
-    response = _finalize_request(app, *args, **options)
+def _check_response(finalize: Callable[..., Any], app: flask.Flask, *args: Any, **options: Any) -> Any:
+    response = finalize(app, *args, **options)
     if (final := flask.request.environ.get(FinalResponse.KEY)) and final.must_fail(*_describe_response(response)):
         response.status_code, response.headers[REFUSAL_HEADER] = 500, final.REFUSAL
     return response
 
 
-flask.Flask.__call__ = _watch_request  # type: ignore[method-assign,assignment]
-flask.Flask.dispatch_request = _dispatch_with_handler  # type: ignore[method-assign,assignment]
-flask.Flask.finalize_request = _check_response  # type: ignore[method-assign,assignment]
+replace_method(flask.Flask, "__call__", _watch_request)
+replace_method(flask.Flask, "dispatch_request", _dispatch_with_handler)
+replace_method(flask.Flask, "finalize_request", _check_response)
 
 
 def _find_request_position(view: Callable[..., Any]) -> int | None:
