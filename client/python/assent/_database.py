@@ -16,10 +16,7 @@ from typing import Any, ClassVar
 
 from ._blocking import resolve, shield
 from ._errors import Error
-from ._psycopg_hooks import (
-    Precede,
-    observers,
-)
+from ._psycopg_hooks import Precede, observers
 from ._scope import warn_once
 from ._sql_text import SETS_ISOLATION, read_start
 

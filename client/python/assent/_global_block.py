@@ -13,22 +13,10 @@ from ._database import NO_COMMIT
 from ._enclosing import check_enclosing_transactions, check_inner_block
 from ._error_responses import RAISED_SUCCESS, find_outcome, read_status
 from ._errors import Error, OutcomeUnknown
-from ._requests import (
-    COMMITTED,
-)
-from ._scope import (
-    SERVICES,
-    background,
-    check_strict,
-    current,
-    log,
-    warn_once,
-)
+from ._requests import COMMITTED
+from ._scope import SERVICES, background, check_strict, current, log, warn_once
 from ._state import await_descendants, await_end
-from ._transaction import (
-    BaseTransaction,
-    Role,
-)
+from ._transaction import BaseTransaction, Role
 from ._transport import Transport
 
 PARENT_WRITE = (

@@ -18,7 +18,7 @@ from ._local import Local, open_local
 from ._overwrites import LOST_IN_BLOCK, Overwrites, RepeatableOverwrites
 from ._rows import FIRST_STATES, TRIED, Rows
 from ._savepoints import Markers, NoWrite, check_losses, explain_no_write, has_only_counted_writes, has_work
-from ._scope import Block, Scope, Strict, current, get_transaction, log, warn_once, warn_or_refuse
+from ._scope import Block, Scope, Strict, current, enter_scope, get_transaction, log, warn_once, warn_or_refuse
 from ._step_databases import is_missing_table
 from ._unseen_writes import Tables, check_deferred_triggers, list_views
 
@@ -316,7 +316,7 @@ class GuardedBlock:
         if op in ("compensate", "cancel", "confirm") or (op == "action" and handler):
             overwrites: Overwrites = RepeatableOverwrites(self._call.xid, self._call.branch)
         else:
-            overwrites = Overwrites(await list_views(local) if local.database.KINDS else (), LOST_IN_BLOCK)
+            overwrites = Overwrites(await list_views(local), LOST_IN_BLOCK)
         local.watch_overwrites(overwrites)
         overwrites.loaded_earlier = outer.loaded if isinstance(outer, HandlerScope) else early_loads.get() or {}
         return overwrites if isinstance(overwrites, RepeatableOverwrites) else None
@@ -368,17 +368,15 @@ class GuardedBlock:
     def _watch_hooks(self) -> Iterator[None]:
         """They run only after a commit, so their writes are not those of the handler."""
         outer = current.get()
-        current.set(Scope(outer) if isinstance(outer, HandlerScope) else outer)
         try:
-            yield
+            with enter_scope(Scope(outer) if isinstance(outer, HandlerScope) else outer):
+                yield
         except Exception:
             if self.is_committed and self.is_delivered and self._scope is not None:
                 log.error(FAILED_HOOK, self._call.branch, self._call.xid)
                 if self._scope.refuses_all and not self._call.branch.startswith("consumer:"):
                     self.stop_branch()
             raise
-        finally:
-            current.set(outer)
 
     def stop_branch(self) -> None:
         """Its next call in this process makes it unfinished."""

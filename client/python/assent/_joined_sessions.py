@@ -24,9 +24,9 @@ from ._joined import Stack
 from ._local import Local
 from ._lock_waits import statement_scopes
 from ._scope import background, current, warn_once
-from ._sqlalchemy import call, sessions
+from ._sqlalchemy import sessions
 from ._sqlalchemy_hooks import is_autocommit
-from ._sqlalchemy_internals import Connect, CoreSession, has_after_commit, intercept_connect, replace_options
+from ._sqlalchemy_internals import Connect, CoreSession, call, has_after_commit, intercept_connect, replace_options
 from ._sqlalchemy_rollbacks import find_watch, has_pending_changes
 from ._transaction import BaseTransaction
 

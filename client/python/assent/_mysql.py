@@ -10,9 +10,7 @@ from typing import Any
 from ._blocking import resolve, run
 from ._database import NOT_ENROLLED, Database, Row, list_classes
 from ._errors import Error
-from ._psycopg_hooks import (
-    Precede,
-)
+from ._psycopg_hooks import Precede
 from ._scope import warn_once
 from ._sql_text import strip_values
 

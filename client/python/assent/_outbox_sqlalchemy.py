@@ -10,7 +10,7 @@ import re
 import sys
 import weakref
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from sqlalchemy import Connection, CursorResult, Engine, TextClause, event, exc, text, util
 from sqlalchemy.orm import Session, SessionTransaction
@@ -27,9 +27,7 @@ from ._outbox_unlocked import ASSIGNMENTS, check_flush, get_assignments
 from ._scope import log, warn_once
 from ._sql_text import LOCKING_READ
 from ._sqlalchemy_drops import check_last_detached, last_detached
-from ._sqlalchemy_internals import autoflush, has_begun
-
-T = TypeVar("T")
+from ._sqlalchemy_internals import autoflush, call, has_begun
 
 # In Session.info, what its transaction has sent.  In Connection.info, a list of that for all sessions that use it.
 PENDING = "assent.outbox"
@@ -68,10 +66,6 @@ def decide(pending: Pending) -> bool:
 def report_loss(pending: Pending) -> None:
     if pending.tables or pending.prepared:
         log.error(NOT_COMMITTED)
-
-
-async def call(is_async: bool, function: Callable[[], T]) -> T:
-    return await util.greenlet_spawn(function) if is_async else function()
 
 
 def run_hook(pending: Pending, hook: Coroutine[Any, Any, None]) -> None:

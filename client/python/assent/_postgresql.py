@@ -7,13 +7,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, ClassVar
 
 from ._blocking import resolve, sleep
-from ._database import (
-    ENDED,
-    NO_COMMIT,
-    NOT_ENROLLED,
-    Database,
-    Row,
-)
+from ._database import ENDED, NO_COMMIT, NOT_ENROLLED, Database, Row
 from ._deadlines import alarms
 from ._errors import Error
 from ._psycopg_hooks import (

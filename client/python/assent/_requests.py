@@ -8,9 +8,7 @@ from . import _json
 from ._blocking import shield
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown
 from ._handler_scope import check_new_xid
-from ._scope import (
-    log,
-)
+from ._scope import log
 from ._state import State, fetch_state, limit_wait_ms, parse_state
 from ._transport import Transport
 

@@ -25,6 +25,7 @@ from ._sqlalchemy_hooks import create_server, identify_database
 from ._sqlalchemy_internals import (
     Connect,
     DeferredHooks,
+    call,
     call_after_commit,
     has_after_commit,
     intercept_connect,
@@ -81,10 +82,6 @@ class AdaptedTransaction:
 
     async def rollback(self) -> None:
         await util.greenlet_spawn(self._adapter.rollback)
-
-
-async def call(is_async: bool, function: Callable[[], T]) -> T:
-    return await util.greenlet_spawn(function) if is_async else function()
 
 
 class ConnectionLocal(Local):

@@ -5,15 +5,16 @@ import functools
 import inspect
 import weakref
 from collections.abc import Callable, Iterator
-from typing import Any, cast
+from typing import Any, TypeVar, cast
 
 import sqlalchemy
-from sqlalchemy import Connection, Engine, Pool, QueuePool
+from sqlalchemy import Connection, Engine, Pool, QueuePool, util
 from sqlalchemy.orm import InstanceState, Session, SessionTransaction
 
 from ._methods import replace_method
 from ._scope import warn_once
 
+T = TypeVar("T")
 Connect = Callable[[Any, Any], Connection]  # takes an engine or connection, and execution options
 
 checked_engines: weakref.WeakSet[Any] = weakref.WeakSet()
@@ -97,6 +98,10 @@ def replace_options(connection: Connection, options: Any) -> None:
 def count_connections(pool: Pool) -> int | None:
     """The most that it lends at a time, or None without a limit."""
     return pool.size() + pool._max_overflow if isinstance(pool, QueuePool) and pool._max_overflow >= 0 else None
+
+
+async def call(is_async: bool, function: Callable[[], T]) -> T:
+    return await util.greenlet_spawn(function) if is_async else function()
 
 
 def autoflush(session: Session) -> None:

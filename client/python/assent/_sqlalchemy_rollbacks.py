@@ -24,12 +24,7 @@ from ._savepoints import Effect, Span, find_scope, record_effect
 from ._scope import Block, Scope, current, warn_once
 from ._sql_text import read_start
 from ._sqlalchemy_drops import forget_detached, watch_detached
-from ._sqlalchemy_hooks import (
-    create_server,
-    describe_engine,
-    end_watch,
-    is_autocommit,
-)
+from ._sqlalchemy_hooks import create_server, describe_engine, end_watch, is_autocommit
 from ._sqlalchemy_hooks import find_watch as find_connection_watch
 from ._sqlalchemy_internals import listen_to_changes, listen_to_closing, renew_savepoint
 

@@ -2,10 +2,7 @@
 
 import contextlib
 
-from ._database import (
-    Database,
-    Row,
-)
+from ._database import Database, Row
 
 
 class Sqlite(Database):

@@ -427,7 +427,7 @@ class Steps:
             if (identity := await read_identity(local.database, self._table)) is None:
                 raise MissingIdentity
             if local.has_framework:
-                local.watch_overwrites(Overwrites(await list_views(local) if local.database.KINDS else ()))
+                local.watch_overwrites(Overwrites(await list_views(local)))
             execution._payload["identity"] = identity
             execution._payload |= await local.read_schemas()
             step_scope.step = await tx._register_step(execution)

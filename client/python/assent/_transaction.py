@@ -40,16 +40,7 @@ from ._requests import (
 from ._resource import check_access, check_kind
 from ._rows import Rows
 from ._savepoints import Markers, check_losses, has_work, record_call
-from ._scope import (
-    Block,
-    Strict,
-    Surroundings,
-    current,
-    is_new_call_stack,
-    log,
-    outside,
-    warn_once,
-)
+from ._scope import Block, Strict, Surroundings, current, is_new_call_stack, log, outside, warn_once
 from ._single_use import TryHeaders
 from ._state import (
     Poll,

@@ -172,6 +172,8 @@ def check_outside_rows(sql: object, has_written: bool | None, is_other_connectio
 
 
 async def list_views(local: "Local") -> set[str]:
+    if not local.database.KINDS:
+        return set()
     name, database = local.name_database(), local.database
     if time.monotonic() > views.get(name, (0, None))[0]:
         rows = await database.fetch(VIEWS.format("<> ?" if database.HAS_SETTINGS else "in (database(), ?)"), "")
@@ -253,7 +255,7 @@ class Tables:
     async def inspect_step(self, local: "Local") -> None:
         if self._unseen and local.database.KINDS:
             await self.inspect(local, local.name_database(), may_write=False)
-        if self._follows_reads and local.database.KINDS:
+        if self._follows_reads:
             await list_views(local)
 
     def watch(self, local: "Local", *resource: str) -> "TableUsage":
