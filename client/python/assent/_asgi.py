@@ -20,6 +20,7 @@ from ._errors import Refused
 from ._handler import FinalResponse
 from ._handler_scope import get_handler_scope, watch_asgi_call
 from ._joined import JoinedRequest, Stack, record_exception
+from ._late_tasks import get_caller
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, Key, RequiredPaths, read_keys
 from ._scope import Scope as RequestScope
 from ._scope import Strict, Surroundings, check_strict, current, enter_scope, install_hooks
@@ -228,7 +229,11 @@ class JoinMiddleware:
             current.set(joined.scope)  # another thread may have begun it
             if joined.watch is not None and not self._is_async:
                 stack.enter_context(joined.watch.share_loop())
-            await self._app(scope, receive, keep)
+            try:
+                await self._app(scope, receive, keep)
+            finally:
+                if joined.tx is not None:  # another thread may end it
+                    joined.tx._callers.discard(get_caller())
             start: Message = next((message for message in messages if "status" in message), {"status": 500})
             location = Headers(raw=list(start.get("headers", ()))).get("location", "")
             route = getattr(scope.get("route"), "path", "without a route" if "endpoint" in scope else "")

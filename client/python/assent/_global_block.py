@@ -13,6 +13,7 @@ from ._database import NO_COMMIT
 from ._enclosing import check_enclosing_transactions, check_inner_block
 from ._error_responses import RAISED_SUCCESS, find_outcome, read_status
 from ._errors import Error, OutcomeUnknown
+from ._late_tasks import WORKER, get_caller, is_worker
 from ._requests import COMMITTED
 from ._scope import SERVICES, background, check_strict, current, log, warn_once
 from ._state import await_descendants, await_end
@@ -117,6 +118,9 @@ async def run_global(
                 from ._django_hooks import watch_enclosing_atomics
 
                 watch_enclosing_atomics()
+        callers, tx._callers = tx._callers.copy() - {get_caller()}, set()
+        if not tx._unvoted and any(map(is_worker, callers)):  # a call in progress gets its own error
+            warn_once(WORKER)
         if outer is not None and tx._escape:
             outer._record_escape(tx._escape)
         await tx._conclude()

@@ -1,15 +1,23 @@
-"""Stops a task that outlives its failed block, as the siblings in `asyncio.gather()` do, from using its connection.
+"""Tasks that outlive their block, as the siblings in `asyncio.gather()` and a queue's workers do.
 
-The statements of such a task would commit by themselves.  The drivers have no hooks, so a method of each is replaced.
+After a failure, their statements would commit by themselves.  The drivers have no hooks, so a method is replaced.
 """
 
+import asyncio
+import contextvars
 import functools
+import threading
 from collections.abc import Callable
 from typing import Any
 
+from ._blocking import is_in_event_loop
 from ._methods import replace_method
 from ._scope import check_abandoned
 
+WORKER = (
+    "a task or thread that has called a step or service in a transaction is still running after its end.  If it is a "
+    "shared worker, the jobs of others have joined that transaction: run each job in the context of its submitter"
+)
 # By package: a method that every statement calls, and what the application holds if a statement would commit.
 METHODS: dict[str, tuple[str, Callable[[Any], object]]] = {
     "asyncpg": ("_check_open", lambda connection: connection._proxy or connection),
@@ -35,3 +43,14 @@ def watch_class(kind: type) -> None:
 def watch_connection(connection: Any) -> None:
     for kind in type(getattr(connection, "_con", None) or connection).__mro__:  # the first: below a pool's proxy
         watch_class(kind)
+
+
+def get_caller() -> object:
+    return (is_in_event_loop() and asyncio.current_task()) or threading.current_thread()
+
+
+def is_worker(caller: object) -> bool:
+    """Whether it still has its context.  Unlike these, a pool's thread has one for each job."""
+    if isinstance(caller, asyncio.Task):  # a middleware of Starlette gets the response before its handler's task ends
+        return not caller.done() and not caller.get_name().startswith("starlette.")
+    return isinstance(getattr(getattr(caller, "_target", None), "__self__", None), contextvars.Context)

@@ -24,6 +24,7 @@ from ._database import MISSING_TABLE, Database
 from ._errors import Error, OutcomeUnknown
 from ._foreign import read_error_code
 from ._handler import current_handler
+from ._late_tasks import get_caller
 from ._local import Local, is_connector, open_local
 from ._lock_waits import branch_owners
 from ._psycopg_hooks import check_hidden_cursors
@@ -132,6 +133,7 @@ class BaseTransaction:
         self._committers: list[Member] = []  # the members in that order
         self._has_children = False
         self._unvoted: dict[object, str] = {}  # the children that the commit needs, each with the error of its absence
+        self._callers: set[object] = set()  # the tasks and threads that have begun them
         self._unrepeatable: list[object] = []  # the requests whose bodies have failed after their votes
         self._escape = ""  # why a rollback may not undo everything
         self._steps: list[Execution] = []  # those of this process, in the order of their registration
@@ -156,6 +158,7 @@ class BaseTransaction:
                 warn_once("a task calls a step or a service after the end of its transaction: await the task")
             failure = failure and f"{failure}; only the entire transaction can be repeated"
             raise Error("CONFLICT", failure or f"the block of {self.xid}, in which this task began, has ended")
+        self._callers.add(get_caller())
 
     def _expect_child(self, child: object, absence: str) -> None:
         self._expect_vote(child, absence)

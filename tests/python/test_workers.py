@@ -1,0 +1,113 @@
+"""A worker that the first order starts keeps that order's transaction for the jobs of later ones."""
+import asyncio
+import contextlib
+import contextvars
+import queue
+import threading
+
+import fastapi
+import httpx
+import pytest
+import stacks
+import test_steps
+from test_frameworks import serve_asgi
+from test_propagation import KEY, create_http
+from test_steps import for_kinds
+
+import assent
+import assent.fastapi
+
+client, shop = test_steps.client, test_steps.shop
+OUTLIVES = "is still running after its end"
+
+
+@pytest.fixture(autouse=True)
+def start_service(shop):
+    """Its middleware gives the steps their key."""
+    shop.send()
+
+
+@for_kinds(["fastapi-asyncpg-postgresql"])
+@pytest.mark.parametrize("fails", [False, True])
+def test_a_task_that_serves_the_orders_of_a_queue_is_reported(shop, caplog, fails):
+    async def work(jobs):
+        while True:
+            done = await jobs.get()
+            try:
+                done.set_result(await shop.call(shop.saga, 1))
+            except assent.Error as error:
+                done.set_exception(error)
+
+    async def order(jobs):
+        async with shop.client.transaction(wait=90):
+            jobs.put_nowait(done := asyncio.Future())
+            await asyncio.wait_for(done, 60)
+
+    async def run_orders():
+        jobs = asyncio.Queue()
+        with stacks.expect_report("logged", OUTLIVES, caplog), contextlib.suppress(KeyError):
+            async with shop.client.transaction(wait=90):
+                worker = asyncio.create_task(work(jobs))
+                await contextvars.Context().run(asyncio.create_task, order(jobs))
+                if fails:
+                    raise KeyError
+        with pytest.raises(assent.Error, match="in which this task began, has ended"):
+            await order(jobs)
+        worker.cancel()
+
+    asyncio.run(run_orders())
+
+
+@for_kinds(["fastapi-psycopg-postgresql"])
+@pytest.mark.parametrize("report", ["logged", ""])
+def test_a_thread_that_serves_the_orders_of_a_queue_is_reported(shop, client, caplog, report):
+    def work():
+        while jobs.get():
+            shop.saga(1, account=shop.account)
+            done.set()
+
+    jobs, done = queue.Queue(), threading.Event()
+    with stacks.expect_report(report, OUTLIVES, caplog), client.transaction():
+        (worker := threading.Thread(target=contextvars.copy_context().run, args=[work], daemon=True)).start()
+        jobs.put(True)
+        assert done.wait(120)
+        if not report:
+            jobs.put(False)
+            worker.join()
+    jobs.put(False)
+
+
+@for_kinds(["fastapi-psycopg-postgresql", "fastapi-asyncpg-postgresql"])
+def test_the_tasks_and_threads_of_a_framework_are_no_workers(shop, assent_node, caplog):
+    async def call_steps():
+        await asyncio.gather(shop.call(shop.saga, 1)) if shop.is_async else await asyncio.to_thread(call_step)
+        await shop.call(shop.saga, 1)
+
+    def call_step():
+        shop.saga(1, account=shop.account)
+
+    async def surround(request, call_next):
+        async with assent.AsyncClient(assent_node.url) as client, client.transaction():
+            return await call_next(request)
+
+    async def send():
+        async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://shop") as http:
+            assert (await http.post("/")).status_code == 200
+
+    (app := fastapi.FastAPI()).post("/")(call_steps if shop.is_async else call_step)
+    app.middleware("http")(surround)
+    with stacks.expect_report("", OUTLIVES, caplog):
+        asyncio.run(send())
+    assert shop.read() > 100
+
+
+@for_kinds(["fastapi-psycopg-postgresql"])
+def test_the_task_of_a_request_that_joins_in_another_thread_is_no_worker(shop, client, caplog):
+    async def call_step():
+        shop.saga(1, account=shop.account)
+
+    (app := fastapi.FastAPI()).post("/")(call_step)
+    app.add_middleware(assent.fastapi.JoinMiddleware, steps=shop.steps, client=client, key=KEY)
+    with serve_asgi(app) as url, create_http(url) as http:
+        with stacks.expect_report("", OUTLIVES, caplog), client.transaction():
+            http.post("/")
