@@ -9,6 +9,7 @@ from http import server as http_server
 import django.core.handlers.exception
 import django.core.signals
 import django.db
+import fastapi
 import httpx
 import pytest
 import requests
@@ -17,6 +18,7 @@ import servers
 import sqlalchemy
 import test_propagation
 from django.db import IntegrityError, connections, transaction
+from django.views.generic import edit
 from processes import until
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
@@ -401,3 +403,11 @@ def test_a_block_is_entered_once(client):
         pass
     with pytest.raises(TypeError, match="not a decorator"):
         block(print)
+
+
+@for_services("fastapi-psycopg")
+@pytest.mark.parametrize("path, body, report", [("credit", "<html>", "logged"), ("credit", "", ""), ("hook", "<html>", "")])
+def test_a_body_that_cannot_be_decoded_after_the_vote(caller, service, http, caplog, path, body, report):
+    service.then = lambda _: fastapi.Response(body)
+    with expect_report(report, "done its work", caplog), caller.debit():
+        pytest.raises(ValueError, http.post(f"{service.url}/{path}?id={caller.account}&amount=25").json)

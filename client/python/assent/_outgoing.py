@@ -3,8 +3,8 @@
 import contextlib
 import secrets
 import time
-from collections.abc import Iterator, MutableMapping, Sequence
-from typing import NamedTuple
+from collections.abc import Callable, Iterator, MutableMapping, Sequence
+from typing import Any, NamedTuple
 
 import httpx
 
@@ -145,7 +145,7 @@ class ServiceCall:
             self._tx._tables.add_unseen(headers.get(TABLES_HEADER), self._message.name_service())
             if TABLES_HEADER in headers:
                 self._tx._commit_order.record_request()
-            self._has_work = TABLES_HEADER in headers or STEP_HEADER in headers
+            self._has_work = reports_work(headers)
             if not self._has_work and self._has_moved(str(self._message.url)):
                 warn_once(IDLE_TARGET.format(self._name))
             if STEP_HEADER in headers:
@@ -180,6 +180,20 @@ class ServiceCall:
         if is_success or vote == f"{self.xid}=heuristic":
             return self._tx._record_escape(f"the work of another service may have been committed: {failure}")
         return None
+
+
+def reports_work(headers: Headers) -> bool:
+    return TABLES_HEADER in headers or STEP_HEADER in headers
+
+
+def decode_body(decode: Callable[..., Any], response: Any, /, **options: Any) -> Any:
+    """Replaces `json()`.  The application may take its error for that of the request, and try another service."""
+    try:
+        return decode(response, **options)
+    except ValueError:
+        if (tx := get_transaction()) is not None and response.content and reports_work(response.headers):
+            tx._scope.warn_before_commit(CUT_BODY)
+        raise
 
 
 def check_unjoined(headers: Headers) -> None:

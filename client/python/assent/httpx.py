@@ -6,7 +6,8 @@ from typing import Any, TypeVar
 import httpx
 
 from ._blocking import run
-from ._outgoing import Message, ServiceCall, Services, check_unjoined
+from ._methods import replace_method
+from ._outgoing import Message, ServiceCall, Services, check_unjoined, decode_body
 from ._propagation import Key
 
 __all__ = ["intercept"]
@@ -17,6 +18,7 @@ C = TypeVar("C", httpx.Client, httpx.AsyncClient)
 _SEND_ONE = "_send_single_request"
 if not hasattr(httpx.Client, _SEND_ONE) or not hasattr(httpx.AsyncClient, _SEND_ONE):
     raise ImportError(f"assent does not support httpx {httpx.__version__}: Client.{_SEND_ONE} is missing")
+replace_method(httpx.Response, "json", decode_body)
 
 
 class _WatchedStream(httpx.SyncByteStream, httpx.AsyncByteStream):

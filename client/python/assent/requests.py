@@ -8,13 +8,16 @@ import httpx
 import requests
 
 from ._blocking import run
-from ._outgoing import Message, ServiceCall, Services, check_unjoined
+from ._methods import replace_method
+from ._outgoing import Message, ServiceCall, Services, check_unjoined, decode_body
 from ._propagation import Key
 from ._scope import warn_once
 
 __all__ = ["intercept"]
 
 S = TypeVar("S", bound=requests.Session)
+
+replace_method(requests.Response, "json", decode_body)
 
 
 def _describe(request: Any) -> Message:
