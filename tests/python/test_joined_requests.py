@@ -411,3 +411,14 @@ def test_a_body_that_cannot_be_decoded_after_the_vote(caller, service, http, cap
     service.then = lambda _: fastapi.Response(body)
     with expect_report(report, "done its work", caplog), caller.debit():
         pytest.raises(ValueError, http.post(f"{service.url}/{path}?id={caller.account}&amount=25").json)
+
+
+@for_services("django-wsgi")
+@pytest.mark.parametrize("kind", [edit.FormMixin, edit.BaseDeleteView])
+def test_the_redirect_of_a_valid_form_is_a_success(caller, service, caplog, kind):
+    view = kind()
+    view.get_success_url, view.object = lambda: "/hook", types.SimpleNamespace(delete=int)
+    service.then = lambda _: view.form_valid(None)
+    with expect_report("", "responds with 302", caplog), caller.debit():
+        assert caller.credit().status_code == 302
+    assert caller.read_balances() == (75, 125)

@@ -18,6 +18,7 @@ from django.db import connections, transaction
 from django.http import HttpRequest, HttpResponse
 from django.utils.module_loading import import_string
 from django.views.decorators.csrf import csrf_exempt
+from django.views.generic.edit import BaseDeleteView, FormMixin
 
 from . import Client, Refused, Request, Transaction
 from ._blocking import run
@@ -36,6 +37,7 @@ from ._unseen_writes import check_policy
 __all__ = ["JoinMiddleware", "participant", "read_request", "saga_step", "tcc_step"]
 
 ADMISSION_SECONDS = 1.0  # then a joined request goes ahead, because an admitted one may be its caller
+SUCCESS = "_assent_success"  # an attribute of a response
 F = TypeVar("F", bound=Callable[..., Any])
 
 
@@ -122,6 +124,12 @@ async def _serve_asgi(original: Callable[..., Any], handler: Any, scope: Any, re
         await original(handler, scope, receive, send)
 
 
+def _mark_success(form_valid: Callable[..., Any], *args: Any, **options: Any) -> Any:
+    """Another 302 may stand for a failure."""
+    vars(response := form_valid(*args, **options))[SUCCESS] = True
+    return response
+
+
 def _process_exception(original: Callable[..., Any], handler: Any, exception: Exception, request: HttpRequest) -> Any:
     record_exception(exception)
     return original(handler, exception, request)
@@ -134,6 +142,8 @@ replace_method(BaseHandler, "make_view_atomic", _wrap_any_view)
 replace_method(BaseHandler, "get_response", _get_response)
 replace_method(BaseHandler, "get_response_async", _get_response_async)
 replace_method(BaseHandler, "process_exception_by_middleware", _process_exception)
+replace_method(FormMixin, "form_valid", _mark_success)
+replace_method(BaseDeleteView, "form_valid", _mark_success)
 
 
 def _refuse(message: str, status: int) -> HttpResponse:
@@ -315,7 +325,8 @@ class JoinMiddleware:
                 if response.streaming:  # its generator may use the database
                     response.streaming_content = list(response)
                 route = "" if request.resolver_match is None else f"/{request.resolver_match.route}"
-                run(joined.finish(response.status_code, response.get("Location", ""), route, is_required))
+                status = 303 if response.status_code == 302 and hasattr(response, SUCCESS) else response.status_code
+                run(joined.finish(status, response.get("Location", ""), route, is_required))
             except BaseException as error:
                 if not (isinstance(error, Refused) and joined.headers):  # or it has ended
                     run(joined.roll_back(error))
