@@ -564,10 +564,11 @@ def test_a_write_on_a_new_connection_of_psycopg2_is_reported(run_consumer, caplo
     assert run_consumer(test) == 2
 
 
-def test_a_connection_of_psycopg2_that_precedes_the_first_block_is_watched(postgresql):
+@pytest.mark.parametrize("start", ["assent.Client('http://127.0.0.1:1')", ""])
+def test_a_connection_of_psycopg2_that_precedes_the_first_block_is_watched(postgresql, start):
     program = f"""if True:
         import io, sqlite3, assent, psycopg2
-        assent.Client("http://127.0.0.1:1")
+        {start}
         other, own, guard = psycopg2.connect({postgresql.dsn!r}), sqlite3.connect(":memory:"), assent.Guard(key=None)
         guard.create_table(own)
         with guard.consume(own, {{"id": "1"}}, consumer="credits"):

@@ -5,8 +5,10 @@ warning.  The classes of psycopg2 and sqlite3 cannot be changed.  The connection
 cursors, and of the second only a consumer's own connection is watched.
 """
 
+import codecs
 import contextlib
 import functools
+import gc
 import inspect
 import re
 import sys
@@ -189,8 +191,9 @@ def check_consumer(local: Local) -> None:
 @functools.cache
 def watch_psycopg2(module: Any) -> None:
     """Its `connect()` may have been imported by name, and calls this private function."""
-    original = module._connect
-    module._connect = lambda *args, **options: watch_cursors(original(*args, **options))
+    replace_method(module, "_connect", lambda connect, *args, **options: watch_cursors(connect(*args, **options)))
+    for earlier in gc.get_referrers(codecs.utf_8_encode):  # to which a connection with that encoding refers
+        watch_cursors(earlier)
 
 
 @functools.cache

@@ -99,7 +99,7 @@ def install_sqlalchemy_hooks() -> list[ModuleType]:
 
 def install_early_hooks() -> None:
     """The first block must know the request and the local transaction around it, which begin earlier."""
-    if "psycopg2" in sys.modules:  # only its later connections can be watched
+    if "psycopg2" in sys.modules:  # only the later cursors of its connections can be watched
         install_hooks("._driver_writes").watch_drivers()
     with contextlib.suppress(ImportError):  # a block reports an unsupported version, and sagas do not need it
         install_sqlalchemy_hooks()
