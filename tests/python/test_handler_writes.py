@@ -19,18 +19,20 @@ import pytest
 import sqlalchemy
 import stacks
 import test_responses
+from conftest import register
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from stacks import Account, DjangoAccount, enter, resolve
 from test_frameworks import serve_asgi
 from test_guard import UNSIGNED, make_request
+from test_propagation import KEY, create_http
 from test_responses import respond_inside
 
 import assent
 import assent.django
 import assent.fastapi
 import assent.flask
-from assent import _guarded_block, _handler_scope, _held_blocks
+from assent import _guarded_block, _handler_scope, _held_blocks, _unseen_writes
 from assent._blocking import run
 
 participant = test_responses.participant
@@ -445,3 +447,31 @@ def test_a_lock_around_a_block_protects_its_rows(postgresql, caplog, monkeypatch
             responses = pool.map(lambda n: http.post(address, headers=make_request("action", f"{prefix}{n}", "5").headers), "ab")
             assert [response.status_code for response in responses] == [200, 200]
     assert postgresql.run(f"select count(*) {of_test}")[0][0] == rows
+
+
+@pytest.mark.parametrize("name", ["mariadb", "mysql"])
+@pytest.mark.parametrize("way", ["guard", "step", "request"])
+def test_the_library_leaves_the_snapshot_to_the_first_read(request, assent_client, name, way):
+    def read_after_other_commit(session):
+        server.run("update account set balance = 2 where id = %s", [account])
+        seen.append(session.get(Account, account).balance)
+
+    def handle():
+        with orm.Session(engine) as session:
+            read_after_other_commit(session)
+
+    register(assent_client, server := request.getfixturevalue(name))
+    engine, seen = sqlalchemy.create_engine(server.url, poolclass=sqlalchemy.NullPool), []
+    server.run("insert into account values (%s, 1)", [account := secrets.token_hex(8)])
+    _unseen_writes.views.clear()
+    _unseen_writes.table_hashes.clear()
+    (app := fastapi.FastAPI()).post("/")(handle)
+    app.add_middleware(assent.fastapi.JoinMiddleware, engines={server.name: engine}, client=assent_client, key=KEY)
+    if way == "guard":
+        with orm.Session(engine) as session, UNSIGNED.enter(session, make_request("try", account)):
+            read_after_other_commit(session)
+    else:
+        with serve_asgi(app) as url, create_http(url) as http, assent_client.transaction(wait=90):
+            step = assent.Steps(engine, url=url, key=KEY).saga_step(compensate=lambda _: None)(read_after_other_commit)
+            step() if way == "step" else http.post("/")
+    assert seen == [2]

@@ -12,13 +12,13 @@ import time
 import weakref
 import zlib
 from collections.abc import Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, Literal, get_args
+from typing import TYPE_CHECKING, Any, Literal, get_args
 
 from ._commit_order import LOCK, Locks
 from ._database import Database
-from ._foreign import read_error_code
+from ._foreign import query, read_error_code
 from ._savepoints import FAILED_TRANSACTION, find_scope
-from ._scope import Block, current, warn_once, warn_or_refuse
+from ._scope import Block, Scope, current, enter_scope, warn_once, warn_or_refuse
 from ._sql_text import INCREMENT, LOCKING_READ, NAME, UNLOCK, WORD, WRITE, calls_routine, read_start, strip_values
 
 if TYPE_CHECKING:
@@ -171,12 +171,22 @@ def check_outside_rows(sql: object, has_written: bool | None, is_other_connectio
         block.defer_warning(STEERS.format(table))
 
 
+async def read_catalog(local: "Local", sql: str, value: str) -> Sequence[Sequence[Any]]:
+    """On MySQL it would take the snapshot, which then hides the work of the previous holder of a later lock."""
+    database, rows = local.database, list[Sequence[Any]]()
+    sql = sql.format("<> ?" if database.HAS_SETTINGS else "in (database(), ?)")
+    if local.has_framework and not database.HAS_SETTINGS and "MariaDB" not in database.connection.get_server_info():
+        with contextlib.suppress(Exception), enter_scope(Scope()):  # the server may have no connection left
+            await local.run_aside(lambda other: rows.extend(query(other, sql.replace("?", f"'{value}'"))))
+            return rows
+    return await database.fetch(sql, value)
+
+
 async def list_views(local: "Local") -> set[str]:
     if not local.database.KINDS:
         return set()
-    name, database = local.name_database(), local.database
-    if time.monotonic() > views.get(name, (0, None))[0]:
-        rows = await database.fetch(VIEWS.format("<> ?" if database.HAS_SETTINGS else "in (database(), ?)"), "")
+    if time.monotonic() > views.get(name := local.name_database(), (0, None))[0]:
+        rows = await read_catalog(local, VIEWS, "")
         views[name] = time.monotonic() + CATALOG_SECONDS, {row[0] for row in rows}
     return views[name][1]
 
@@ -243,12 +253,12 @@ class Tables:
         if is_stale := now > expiries.setdefault(resource, now + CATALOG_SECONDS):
             expiries[resource] = now + CATALOG_SECONDS
         if is_stale or resource not in table_hashes:
-            rows = await database.fetch(TABLES.format("<> ?" if database.HAS_SETTINGS else "in (database(), ?)"), "")
+            rows = await read_catalog(local, TABLES, "")
             for name in resource, local.name_database():
                 table_hashes[name] = {hash_table(name, row[0]) for row in rows}
         if is_stale or resource not in is_indirect:
             sql = INDIRECT_OBJECTS.format("current_schema()" if database.HAS_SETTINGS else "database()")
-            is_indirect[resource] = await database.execute(sql, "assent") is not None
+            is_indirect[resource] = bool(await read_catalog(local, sql, "assent"))
         if is_indirect[resource] and may_write:
             self._indirect.add(resource)
 
