@@ -4,6 +4,7 @@ contextlib reports the second use of a context with an AttributeError, and a for
 """
 
 import contextlib
+import dataclasses
 import functools
 import sys
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
@@ -62,8 +63,13 @@ class SingleUse(Generic[T]):
         self._is_used = True
         return self._manager.__aenter__()
 
-    def __aexit__(self, *exception: Any) -> Coroutine[Any, Any, bool | None]:
-        return self._manager.__aexit__(*exception)
+    async def __aexit__(self, *exception: Any) -> bool | None:
+        try:
+            return await self._manager.__aexit__(*exception)
+        except dataclasses.FrozenInstanceError:  # contextlib assigns to the exception that passes through it
+            if not dataclasses.is_dataclass(exception[1]):
+                raise
+            return False
 
 
 def make_context(method: Callable[P, AsyncIterator[T]]) -> Callable[P, contextlib.AbstractAsyncContextManager[T]]:

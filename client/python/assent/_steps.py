@@ -47,6 +47,7 @@ from ._scope import (
     warn_once,
     warn_or_refuse,
 )
+from ._single_use import make_context
 from ._step_audit import check_missed_rows, compare_hooks, compare_tables, record_tables, watch_arguments
 from ._step_databases import (
     DjangoAlias,
@@ -412,7 +413,7 @@ class Steps:
         async with run_alone(handle) as database:
             await Rows(database, self._table, make_plain(call)).mark_unfinished()
 
-    @contextlib.asynccontextmanager
+    @make_context
     async def _run_step(
         self, declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]
     ) -> AsyncIterator[Work]:
