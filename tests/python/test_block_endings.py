@@ -39,3 +39,14 @@ def test_a_frozen_exception_leaves_a_block_unchanged(assent_client, assent_node,
     with pytest.raises(Declined):
         assent.Steps(sqlite.connect).saga_step(compensate=decline, require_transaction=False)(decline)()
     asyncio.run(decline_async())
+
+
+@pytest.mark.parametrize("driver", [pymysql, MySQLdb])
+def test_the_application_may_close_the_connection_of_a_nested_branch(assent_client, bank, driver):
+    server = bank.servers[1]
+    with assent_client.transaction("TCC", wait=90) as parent:
+        with driver.connect(host="127.0.0.1", port=server.port, user="root", database="bank") as connection:
+            with assent_client.transaction(parent=parent.xid) as tx:
+                tx.join(server.name, connection)
+                execute(connection, bank.sql(1))
+    bank.check(100, 101)

@@ -112,6 +112,13 @@ class MySql(Database):
     def is_closed(self) -> bool:
         return bool(self.connection.closed if self.is_async else not self.connection.open)
 
+    async def _close(self) -> None:
+        """PyMySQL and mysqlclient refuse a second `close()`, as by the application's `with` after a commit."""
+        connection, close = self.connection, type(self.connection).close
+        if not self.is_async and self.can_replace_methods():
+            vars(connection)["close"] = lambda: close(connection) if connection.open else None
+        await super()._close()
+
     async def _set_autocommit(self, on: bool) -> bool:
         was: bool = self.connection.get_autocommit()
         await resolve(self.connection.autocommit(on))
