@@ -1,6 +1,5 @@
 """What a block leaves to the code around it: its exception, its closed connection and the locks of its stream."""
 import asyncio
-import contextlib
 import dataclasses
 
 import aiomysql
@@ -9,6 +8,7 @@ import pymysql
 import pytest
 from processes import until
 from servers import execute
+from stacks import enter, resolve
 from test_guard import UNSIGNED, make_request
 
 import assent
@@ -50,3 +50,25 @@ def test_the_application_may_close_the_connection_of_a_nested_branch(assent_clie
                 tx.join(server.name, connection)
                 execute(connection, bank.sql(1))
     bank.check(100, 101)
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_stream_from_mariadb_ends_at_the_deadline(assent_node, bank, is_async):
+    async def stream():
+        async with enter((assent.AsyncClient if is_async else assent.Client)(assent_node.url)) as client:
+            async with enter(client.transaction(timeout_ms=3000)) as tx:
+                await resolve(tx.join(server.name, connection := await server.connect_async() if is_async else server.connect()))
+                cursor = await resolve(connection.cursor(aiomysql.SSCursor if is_async else pymysql.cursors.SSCursor))
+                for sql in bank.sql(1), "select seq from seq_1_to_5000000":
+                    await resolve(cursor.execute(sql))
+                await resolve(cursor.fetchone())
+                until(lambda: tx._get_remaining_ms() == 1, "the deadline has passed")
+                with pytest.raises(assent.Error, match="has passed its deadline"):
+                    await resolve(cursor.fetchone())
+                # Without the library, the server would end the stream after 60 s.
+                await asyncio.to_thread(until, lambda: server.run(lock, [bank.account]), "the row is free", patience_s=30)
+
+    server, lock = bank.servers[1], "select 1 from account where id = %s for update skip locked"
+    with pytest.raises((assent.Error, pymysql.Error)):
+        asyncio.run(stream())
+    bank.check(100, 100)

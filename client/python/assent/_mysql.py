@@ -10,6 +10,7 @@ from typing import Any
 from ._blocking import resolve, run
 from ._database import NOT_ENROLLED, Database, Row, list_classes
 from ._errors import Error
+from ._methods import replace_method
 from ._psycopg_hooks import Precede
 from ._scope import warn_once
 from ._sql_text import strip_values
@@ -164,7 +165,17 @@ class MySql(Database):
                 warn_once(FAILED_IN_BULK)
             raise
         self._note_result(self.connection.affected_rows() or self._count_matches())
+        if self.deadline is not None and getattr(getattr(self.connection, "_result", None), "unbuffered_active", False):
+            replace_method(self.connection._result, "_read_rowdata_packet_unbuffered", self._read_streamed_row)
         return result
+
+    def _read_streamed_row(self, read: Callable[[], Any]) -> Any:
+        """Of PyMySQL or aiomysql.  A rollback would first read the rest, while the transaction keeps its locks."""
+        if self._get_remaining_ms() == 1:
+            self.connection._result.unbuffered_active = False
+            self.connection.close()
+            raise Error("TXN_DECIDED", "the transaction has passed its deadline while it was streaming rows")
+        return read()
 
     def _count_matches(self) -> int:
         """An update that leaves its rows as they are has not missed them.  Only mysqlclient has a method for this."""
