@@ -11,7 +11,7 @@ import servers
 import stacks
 import test_steps
 from django.db import transaction
-from test_propagation import create_http
+from test_propagation import KEY, create_http
 from test_steps import for_kinds
 
 import assent
@@ -103,3 +103,19 @@ def test_joined_requests_leave_a_pooled_connection_for_steps(shop, monkeypatch):
     with concurrent.futures.ThreadPoolExecutor(6) as pool:
         list(pool.map(middleware._serve, [request] * 6))
     assert counts == [2] * 6
+
+
+@for_kinds(["fastapi-psycopg-postgresql"])
+def test_the_warning_of_an_outstanding_compensation_has_its_error(shop, client, caplog):
+    def redirect(request):
+        return (200, b'{"step":"done"}') if is_repaired else (301, b"business data", {"Location": "/"})
+
+    is_repaired = False
+    with servers.serve(redirect) as url:
+        shop.steps._settings = url, [KEY.encode()]
+        with pytest.raises(KeyError), client.transaction(wait=2, retry_base_ms=20, retry_cap_ms=50) as tx:
+            shop.saga(1, account=shop.account)
+            raise KeyError
+        is_repaired = True
+        client.state(tx.xid, wait=90)
+    assert "301" in caplog.text.partition("not been compensated yet")[2] and "business data" not in caplog.text

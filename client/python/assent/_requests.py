@@ -10,7 +10,7 @@ from ._errors import AlreadyCommitted, Error, OutcomeUnknown
 from ._handler_scope import check_new_xid
 from ._scope import log
 from ._state import State, fetch_state, limit_wait_ms, parse_state
-from ._transport import Transport
+from ._transport import Transport, quote
 
 # The limit for a request whose failure changes no outcome.
 REPORT_SECONDS = 3.0
@@ -54,6 +54,14 @@ async def begin_new(transport: Transport, path: str, **fields: Any) -> dict[str,
     if state.outcome or state.status not in ("ACTIVE", "ROLLING_BACK", "ROLLED_BACK", *COMMITTED):
         raise OutcomeUnknown(message, state.xid)
     raise AlreadyCommitted(message, state.xid) if state.status in COMMITTED else Error("EXISTS", message)
+
+
+async def fetch_last_error(transport: Transport, xid: str) -> str:
+    """As the end of a warning.  The body of a response, which follows the colon, may contain business data."""
+    with contextlib.suppress(Error):
+        if error := (await transport.request("GET", f"transaction/{quote(xid)}", {}, timeout=1)).get("lastError"):
+            return f".  The last call has failed with {error.partition(':')[0][:100]!r}; see assentctl txn show"
+    return ""
 
 
 async def report(transport: Transport, path: str, wait: float = 0, if_decided: str = "", **fields: Any) -> State | None:

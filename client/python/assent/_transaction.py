@@ -33,6 +33,7 @@ from ._requests import (
     REPORT_SECONDS,
     begin_new,
     check_urls,
+    fetch_last_error,
     post_report,
     post_undecided,
     report,
@@ -463,7 +464,8 @@ class BaseTransaction:
         if self._may_block_callbacks() and isinstance(cause, Exception):
             has_open_steps &= not await self._finish_steps_here()
         if not doubt and (remainder := self._describe_remainder(has_awaited_children, has_open_steps)):
-            log.warning("transaction %r is rolled back, but %s", self.xid, remainder)
+            last_error = await fetch_last_error(self._transport, self.xid) if has_open_steps else ""
+            log.warning("transaction %r is rolled back, but %s", self.xid, remainder + last_error)
             if self.state.outcome and self._scope.is_strict and isinstance(cause, Error):  # which promises a rollback
                 raise self._record_escape(remainder) from cause
             cause.add_note(f"transaction {self.xid} is rolled back, but {remainder}")
