@@ -151,6 +151,18 @@ def test_an_enum_with_numbers_can_be_a_key():
     assert list(map(repr, _values.load(_values.store({zone.SUMMIT: 3}, [dict[zone, int]]), dict[zone, int]))) == [repr(zone(2))]
 
 
+@pytest.mark.parametrize("member, kind", [(Colour.RED, str), (django.db.models.TextChoices("Size", "S").S, str | None),
+                                          (django.db.models.IntegerChoices("Rank", "LOW").LOW, int)])
+def test_a_member_that_acts_as_its_value_can_stand_for_it(member, kind):
+    assert _values.load(_values.store(member, [kind]), kind) == member
+
+
+@pytest.mark.parametrize("key", [True, 0.5, None, 1])
+def test_the_refusal_of_a_key_names_the_remedy(key):
+    with pytest.raises(_values.Mismatch, match="type of its keys"):
+        _values.store([{key: 1}], [list[dict]])
+
+
 def test_a_dictionary_with_lookups_of_its_own_causes_a_warning(caplog):
     for given in collections.OrderedDict(a=1), types.MappingProxyType({"a": 1}):
         assert _values.store(given, [dict]) == {"a": 1} and "lookups" not in caplog.text
@@ -235,8 +247,8 @@ FAITHFUL = [(BERLIN, datetime.datetime), (datetime.timedelta(days=-3, microsecon
             ({True: 1, False: 2}, dict[bool, int]), ({0.1: 1}, dict[float, int]), ({None: 1, 2: 3}, dict[int | None, int]),
             ({("a", NOW.date()): 1}, dict[tuple[str, datetime.date], int]), ({Point(Decimal(1)): 1}, dict[Point, int])]
 CHANGING = [(Decimal(1), typing.Any), (ID, str), ("1", int), (True, int), (1.5, int), (19.9, Decimal), (None, int),
-            ({1: 2}, dict), (float("nan"), float), ("\ud800", str), (NOW, datetime.date), (Colour.RED, str), (b"a", bytes),
-            (datetime.timedelta(1), typing.Any),
+            ({1: 2}, dict), (float("nan"), float), ("\ud800", str), (NOW, datetime.date), (Colour.RED, typing.Any), (b"a", bytes),
+            (datetime.timedelta(1), typing.Any), (enum.Enum("Shade", {"RED": "red"}, type=str).RED, str),
             (object(), typing.Any), (Private(), Private), (Patch(due=BERLIN), Patch),
             (stacks.Account(id="a"), stacks.Account), (Order(Price=1, extra=ID), Order), (SecretOrder(card="1"), SecretOrder),
             (Line(19.9), Line), (Decimal(1), str | Decimal), ([ID], list), (iter([1]), typing.Iterable[int]), (Point(1), tuple)]

@@ -324,6 +324,12 @@ def is_same(given: Any, loaded: Any) -> bool:
     return bool(given == loaded) and name_zone(given) == name_zone(loaded)
 
 
+def is_plain_member(value: Any, kind: Any) -> bool:
+    """Whether it is declared as the str or int that it acts as, like a member of a StrEnum or of Django's choices."""
+    is_plain = isinstance(value, enum.Enum) and value == value.value and str(value) == str(value.value)
+    return is_plain and kind in (type(value.value), type(value.value) | None)
+
+
 def store(value: Any, kinds: collections.abc.Iterable[Any]) -> Any:
     """Return the JSON form of `value`, after proving that it comes back unchanged as each of the types."""
     try:
@@ -333,10 +339,13 @@ def store(value: Any, kinds: collections.abc.Iterable[Any]) -> Any:
     except (ValueError, RecursionError) as error:
         raise Mismatch(f"JSON cannot represent it ({type(error).__name__})") from error
     for kind in kinds:
-        if not is_same(value, loaded := load(data, kind)):
+        if not is_same(value, loaded := load(data, kind)) and not is_plain_member(value, kind):
             given, found = describe_type(type(value)), describe_type(type(loaded))
             change = f"as {found}" if given != found else "with other members or types"
             remedy = "pass its id" if hasattr(value, "_sa_instance_state") else "declare its exact type"
+            mappings = (part for _, part in walk_parts(value) if isinstance(part, collections.abc.Mapping))
+            if any(not isinstance(key, str) for mapping in mappings for key in mapping):
+                remedy += ", with the type of its keys, as in dict[int, str], because JSON has only strings as keys"
             if given == found and hasattr(value, "model_dump_json"):
                 remedy = "check its validators, its excluded and private fields, and the zones of its times"
             raise Mismatch(f"this {given} would come back {change}: {remedy}")
