@@ -621,3 +621,25 @@ def test_a_consumer_handles_each_id_once(request, name):
         for headers in None, {"id": ""}, {"id": "x" * 129}, [("id", None)], {"id": 7}:
             with pytest.raises(ValueError, match="`id`"):
                 consume(headers)
+
+
+def test_a_cluster_that_cannot_wait_for_a_branch_is_not_asked_for_each_message(assent_client, proxy, bank, receiver):
+    def refuse_once(forward):
+        del proxy.faults[path]
+        return refuse(400, "INVALID")(forward)
+
+    def record(request):
+        if request.target.endswith(path):
+            asked.append(b"waitForBranch" in request.body)
+        return proxy(request)
+
+    path, asked = "transaction/message/prepare", []
+    proxy.faults |= {"resource/postgresql/outbox/create": refuse(409, "CONFLICT"), path: refuse_once}
+    with servers.serve(record) as url, assent.Client(url, namespace=assent_client._transport.namespace, timeout=90) as client:
+        outbox = assent.Outbox(client, "postgresql")
+        with open_session(bank.servers[0]) as session, client.transaction() as tx:
+            tx.join("postgresql", session)
+            for number in 1, 2:
+                outbox.send(session, receiver.url, number)
+    until(lambda: len(receiver) == 2, "both arrive")
+    assert asked == [True, False, False]

@@ -7,6 +7,7 @@
 Only the first step is needed for correctness of the delivery.  Without the last, the leader looks at the timeout.
 """
 
+import time
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
@@ -19,6 +20,7 @@ from ._scope import log
 from ._transport import Transport, quote
 
 ER_NEWER_THAN_SNAPSHOT = 1412
+OLD_SECONDS = 10.0  # for which a cluster counts as below feature level 22 after a refusal
 
 
 class Prepared(NamedTuple):
@@ -52,6 +54,7 @@ class Preparer:
         self._transport = transport
         self._resource = resource
         self._set_up: Mapping[str, Any] | None = None
+        self._old_until = 0.0
 
     async def _read_identity(self, sender: Sender, set_up: Mapping[str, Any]) -> tuple[str, str | None]:
         """A snapshot that is older than the identity cannot read it.  Then the location alone is the proof."""
@@ -81,11 +84,15 @@ class Preparer:
         cached, path = self._set_up, f"resource/{quote(self._resource)}/outbox"
         set_up = self._set_up = cached or await post_undecided(self._transport, path)
         database = await self._identify(sender, set_up)
+        if time.monotonic() < self._old_until and not fields.get("waitFor"):
+            fields = {**fields, "waitForBranch": None}
         try:
             prepared = await post_undecided(self._transport, "transaction/message/prepare", **fields, **database)
         except Error as error:
             if error.code == "INVALID" and fields.get("waitForBranch") and not fields.get("waitFor"):
-                return await self._prepare(sender, {**fields, "waitForBranch": None})  # below feature level 22
+                result = await self._prepare(sender, {**fields, "waitForBranch": None})
+                self._old_until = time.monotonic() + OLD_SECONDS
+                return result
             if error.code != "CONFLICT" or cached is None:
                 raise
             self._set_up = None  # the database may have moved since the cluster last identified it
