@@ -529,10 +529,10 @@ class ParticipantTest {
 
     private static void checkRefusalBeforeCommit(Guard guard) throws SQLException {
         Map<String, String> headers = Map.of("Assent-Xid", "" + UUID.randomUUID(), "Assent-Branch", "b", "Assent-Op", "action");
-        assertTrue(assertThrows(SQLException.class, () -> guard.handle("POST", "/", headers::get, null, (connection, call) ->
+        assertEquals(409, guard.handle("POST", "/", headers::get, null, (connection, call) ->
                 Participant.register(() -> { }, () -> {
                     throw new Guard.Refusal("too heavy");
-                }, () -> { }))).getMessage().contains("Throw it in the effect"));
+                }, () -> { })));
     }
 
     private static void checkFailedCallback(int port) throws Exception {

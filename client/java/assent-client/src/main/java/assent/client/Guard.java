@@ -150,7 +150,7 @@ public final class Guard {
             return answerQuery(call);
         }
         try {
-            Verdict verdict = run(call, effect, Objects.hash(target, Arrays.hashCode(body)), NOTHING);
+            Verdict verdict = runRequest(call, effect, Objects.hash(target, Arrays.hashCode(body)));
             if (verdict == Verdict.CONFLICT) {
                 LOG.log(Level.ERROR, "Branch {0} of {1} got both a confirm and a cancel", call.branch(), call.xid());
             }
@@ -158,6 +158,20 @@ public final class Guard {
         } catch (Refusal e) {
             LOG.log(Level.DEBUG, "Refused branch {0} of {1}: {2}", call.branch(), call.xid(), e.getMessage());
             return 409;
+        }
+    }
+
+    /** After a refusal during the commit, only the guard rows show whether any work has stayed. */
+    private Verdict runRequest(Call call, Effect effect, int requestHash) throws SQLException {
+        try {
+            return run(call, effect, requestHash, NOTHING);
+        } catch (SQLException e) {
+            if (!(e.getCause() instanceof Refusal refusal) || LocalTransaction.isOfCallback(e)) {
+                throw e;
+            }
+            return run(call, (connection, same) -> {
+                throw refusal;
+            }, requestHash, NOTHING);
         }
     }
 

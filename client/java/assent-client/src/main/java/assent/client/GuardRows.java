@@ -50,6 +50,8 @@ final class GuardRows {
     private static final Set<String> PRODUCTS = Set.of("PostgreSQL", "MariaDB", "MySQL");
     /** The hashes of their URLs, which may contain a password. */
     private static final Set<Integer> CHECKED_DATABASES = ConcurrentHashMap.newKeySet();
+    /** Those in which an effect has kept {@link #markFinished} from its table, as with SET LOCAL ROLE. */
+    private static final Set<Integer> ROLE_SWITCHERS = ConcurrentHashMap.newKeySet();
     /** A column that differs between repetitions, as partitioning by time demands, makes a key useless. */
     private static final Pattern VARYING = Pattern.compile("(?im)^\\W+(\\w+).* (?:auto_increment|default (?:cur|\\w*\\())");
     private static final Pattern KEY = Pattern.compile("(?:PRIMARY|UNIQUE) KEY [^(\\n]*\\((.*)");
@@ -75,6 +77,8 @@ final class GuardRows {
     private boolean shared;
     /** The factor of the state that the verdict {@code RUN} writes. */
     private int sign = 1;
+    /** The role before the effect, or null unless the database is among the {@link #ROLE_SWITCHERS}. */
+    private String role;
 
     /** Without a {@code scopedKey} only the plain row is used. A timeout of 0 is none. */
     GuardRows(Connection connection, Call call, String scopedKey, int timeoutSeconds) throws SQLException {
@@ -208,15 +212,38 @@ final class GuardRows {
     /** Like {@link #enter}, but {@code RUN} negates the state, so that a commit during the work does not record it as done. */
     Verdict enterUnfinished() throws SQLException {
         sign = -1;
+        role = ROLE_SWITCHERS.contains(hashDatabase()) ? switchRole(null) : null;
         return enter();
     }
 
     /** The last statement before the commit. It fails if the transaction was rolled back during the work. */
     void markFinished() throws SQLException {
-        if (!replaceState(-targetState(), targetState(), "")) {
-            throw new SQLException("the local transaction of branch " + call.branch() + " of " + call.xid()
-                    + " was rolled back before its work had finished, or that work has switched to another schema or database");
+        String ofEffect = role == null ? null : switchRole(role);
+        try {
+            if (!replaceState(-targetState(), targetState(), "")) {
+                throw new SQLException("the local transaction of branch " + call.branch() + " of " + call.xid()
+                        + " was rolled back before its work had finished, or that work has switched to another schema or "
+                        + "database");
+            }
+        } catch (SQLException e) {
+            if (String.valueOf(e.getSQLState()).matches("42501|42P01")) {
+                ROLE_SWITCHERS.add(hashDatabase());
+            }
+            throw e;
         }
+        if (ofEffect != null) { // for the last flush and for deferred triggers
+            switchRole(ofEffect);
+        }
+    }
+
+    /** Returns the previous role. Null keeps it. */
+    private String switchRole(String next) throws SQLException {
+        return run(statement -> statement.getResultSet().next() ? statement.getResultSet().getString(1) : null,
+                "select old, set_config('role', coalesce(?, old), true) from current_setting('role') old", next);
+    }
+
+    private int hashDatabase() throws SQLException {
+        return Objects.hashCode(connection.getMetaData().getURL());
     }
 
     private int targetState() {
@@ -340,7 +367,7 @@ final class GuardRows {
     }
 
     private void checkTable() throws SQLException {
-        int database = Objects.hashCode(connection.getMetaData().getURL());
+        int database = hashDatabase();
         if (CHECKED_DATABASES.contains(database)) {
             return;
         }

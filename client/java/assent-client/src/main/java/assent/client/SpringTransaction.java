@@ -8,6 +8,7 @@ import assent.client.internal.OwnSql;
 import assent.client.internal.Warnings;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
+import java.lang.reflect.Proxy;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
@@ -15,13 +16,16 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.core.NestedExceptionUtils;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
+import org.springframework.transaction.HeuristicCompletionException;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
+import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.ResourceTransactionManager;
@@ -41,7 +45,7 @@ final class SpringTransaction {
         }
     };
     private static final String ROLLBACK_ONLY = "the guard's transaction is marked as rollback-only, as after a caught "
-            + "exception of a @Transactional method or of the ORM";
+            + "exception of a @Transactional method or of the ORM. Such a call is repeated; to decline it, throw Guard.Refusal";
     /** The guard's result is a statement about what has been committed, so it cannot wait for an enclosing transaction. */
     private static final TransactionDefinition DEFINITION =
             new DefaultTransactionDefinition(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
@@ -213,18 +217,21 @@ final class SpringTransaction {
             throws SQLException {
         AtomicBoolean committed = new AtomicBoolean();
         Object orm = findOrmTransaction(manager);
+        // Spring asks only before the callbacks. Its JDBC and Hibernate managers would commit, and then report a rollback. The
+        // latter also reports a commit if Hibernate rolls back instead, and Hibernate asks only before its flush.
+        Runnable checkMark = () -> {
+            if (!(manager instanceof JtaTransactionManager) && status.isRollbackOnly()
+                    || isTrue(orm, "isActive") && isTrue(orm, "getRollbackOnly")) {
+                throw new IllegalStateException(ROLLBACK_ONLY);
+            }
+        };
+        boolean isMarked = status.isRollbackOnly();
         if (TransactionSynchronizationManager.isSynchronizationActive()) {
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-                /**
-                 * Spring asks only before the callbacks. Its JDBC and Hibernate managers would commit, and then report a
-                 * rollback. The latter also reports a commit if Hibernate rolls back instead.
-                 */
                 @Override
                 public void beforeCommit(boolean readOnly) {
-                    if (!(manager instanceof JtaTransactionManager) && status.isRollbackOnly()
-                            || isTrue(orm, "isActive") && isTrue(orm, "getRollbackOnly")) {
-                        throw new IllegalStateException(ROLLBACK_ONLY);
-                    }
+                    checkMark.run();
+                    runAfterFlush(orm, checkMark);
                 }
             });
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
@@ -255,10 +262,27 @@ final class SpringTransaction {
                 LOG.log(Level.ERROR, "An afterCommit callback has failed, but its effect and the guard rows have committed. A "
                         + "repetition of the call skips the effect, so the work of this and later callbacks is lost. Do it by "
                         + "hand, and send such work through the outbox", e);
-            } else if (e instanceof Guard.Refusal) {
-                throw new SQLException("a Guard.Refusal during the commit is repeated like an error. Throw it in the effect", e);
+            } else if (NestedExceptionUtils.getMostSpecificCause(e) instanceof Guard.Refusal refusal
+                    && !(e instanceof HeuristicCompletionException)) {
+                throw new SQLException("a Guard.Refusal has prevented the commit", refusal);
+            } else if (isMarked && e instanceof UnexpectedRollbackException) {
+                throw new SQLException(ROLLBACK_ONLY + ": " + e.getMessage(), e);
             }
             throw error;
+        }
+    }
+
+    /** Does nothing unless it is a transaction of Hibernate. Its {@code Synchronization} is no dependency either. */
+    private static void runAfterFlush(Object orm, Runnable check) {
+        Method add = orm == null ? null : ReflectionUtils.findMethod(orm.getClass(), "registerSynchronization", (Class[]) null);
+        if (add != null && isTrue(orm, "isActive") && add.trySetAccessible()) {
+            ReflectionUtils.invokeMethod(add, orm, Proxy.newProxyInstance(orm.getClass().getClassLoader(),
+                    add.getParameterTypes(), (self, method, args) -> {
+                        if (method.getName().equals("beforeCompletion")) {
+                            check.run();
+                        }
+                        return method.getDeclaringClass() == Object.class ? method.invoke(check, args) : null;
+                    }));
         }
     }
 

@@ -443,6 +443,13 @@ public final class AssentJta
         }
     }
 
+    /** Not part of the API. A flush within the commit is repeated after each later synchronization of the application. */
+    public void noteFlush(Object session, Runnable repetition) {
+        if (isActive() && activeTransaction().isCompleting) {
+            activeTransaction().flushes.put(session, repetition);
+        }
+    }
+
     GlobalTransaction currentTransaction() {
         TransactionImpl delegate = (TransactionImpl) geronimo.getTransaction();
         return delegate == null ? null : (GlobalTransaction) delegate.getResource(GlobalTransaction.class);

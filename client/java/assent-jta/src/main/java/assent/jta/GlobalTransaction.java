@@ -16,6 +16,7 @@ import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashSet;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -25,6 +26,7 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeoutException;
 import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
+import java.util.regex.Pattern;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 import javax.transaction.xa.Xid;
@@ -39,6 +41,8 @@ import org.apache.geronimo.transaction.manager.TransactionImpl;
 final class GlobalTransaction implements Transaction {
     static final String LEAK = "If code has begun a transaction and not ended it, the later work of that thread is lost too, "
             + "even that of methods which have returned";
+    private static final Pattern LIBRARIES =
+            Pattern.compile("assent\\.(?:jta|spring)\\.|org\\.(?:hibernate|springframework|messaginghub)\\.");
     final TransactionImpl delegate;
     final Completion completion;
     /** Null unless it is the transaction of a guard. */
@@ -63,6 +67,8 @@ final class GlobalTransaction implements Transaction {
     Supplier<String> route;
     /** They only warn. */
     final List<Runnable> commitChecks = new ArrayList<>();
+    /** By session, what repeats a flush that has run within the commit. */
+    final Map<Object, Runnable> flushes = new LinkedHashMap<>();
     /** The resources at which a step has run since its own last statement that may have generated an id. */
     final Set<Resource> stepResources = new HashSet<>();
     /** The requests of clients that the interceptor has not got yet, each with its listed service. */
@@ -76,7 +82,7 @@ final class GlobalTransaction implements Transaction {
     private int countedBoundary;
     /** The count of boundaries at the last statement within a method, or 0. */
     private int lastMethod;
-    private boolean isCompleting;
+    boolean isCompleting;
     /** Why it was first marked for rollback, or null if no reason was given. */
     private volatile Throwable firstFailure;
     private final AssentJta jta;
@@ -263,6 +269,9 @@ final class GlobalTransaction implements Transaction {
                 isCompleting = true;
                 try {
                     synchronization.beforeCompletion();
+                    if (!flushes.isEmpty() && !LIBRARIES.matcher(synchronization.getClass().getName()).lookingAt()) {
+                        List.copyOf(flushes.values()).forEach(Runnable::run); // it may have changed an entity
+                    }
                 } catch (RuntimeException | Error e) { // Geronimo would let an Error pass, and leave the transaction open
                     RuntimeException failure = e instanceof RuntimeException own ? own : new IllegalStateException(e);
                     failedFlush = failedFlush == null ? failure : failedFlush;

@@ -31,6 +31,7 @@ import org.hibernate.engine.transaction.jta.platform.spi.JtaPlatformResolver;
 import org.hibernate.event.service.spi.EventListenerGroup;
 import org.hibernate.event.service.spi.EventListenerRegistry;
 import org.hibernate.event.spi.EventType;
+import org.hibernate.event.spi.FlushEvent;
 import org.hibernate.event.spi.FlushEventListener;
 import org.hibernate.integrator.spi.Integrator;
 import org.hibernate.persister.collection.CollectionPersister;
@@ -92,6 +93,11 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
             }
         });
         flushes.appendListener(event -> {
+            jta.noteFlush(event.getSession(), () -> {
+                if (event.getSession().isOpenOrWaitingForAutoClose()) { // flush() would refuse the latter
+                    flushes.fireEventOnEachListener(new FlushEvent(event.getSession()), FlushEventListener::onFlush);
+                }
+            });
             if (event.getSession().isClosed() && jta.isActive() && jta.getResource(HibernateSupport.class) instanceof Long before
                     && jta.countStatements() > before && jta.framework().isApplicationSession(event.getSession())) {
                 jta.reportListedDoubt(DoubtfulWork.CLOSED_SESSIONS, "a session or EntityManager was closed with changes that "
