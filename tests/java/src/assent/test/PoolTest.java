@@ -184,6 +184,24 @@ class PoolTest {
         }
     }
 
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void theIsolationLevelAppliesDespiteTheSavepointsOfTheDriver(boolean byManager) throws Exception {
+        open(CLIENT, World.xa(POSTGRESQL + "?autosave=always"));
+        jta.begin();
+        try {
+            if (byManager) {
+                jta.setTransactionIsolation(Connection.TRANSACTION_SERIALIZABLE);
+            } else {
+                a.getConnection().setTransactionIsolation(Connection.TRANSACTION_SERIALIZABLE);
+            }
+            assertThrows(DataAccessException.class, () -> query(a, "select missing"));
+            assertEquals("serializable", query(a, "show transaction_isolation"));
+        } finally {
+            jta.rollback();
+        }
+    }
+
     @Test
     void anIsolationLevelThatComesTooLateIsRefused() throws Exception {
         open();

@@ -165,7 +165,7 @@ final class Pool {
             branch = transaction.enlist(resource, handler.getXaResource(), this);
             savepoints = new Savepoints(session, transaction.completion.xid(), branch.id.bqual());
             if (isolation != null && session.isPostgresql()) {
-                session.execute(composeIsolationSql(isolation));
+                session.executeWithoutSavepoint(composeIsolationSql(isolation));
             }
         }
 
@@ -376,7 +376,7 @@ final class Pool {
         /** Drivers set the level of the session's next transaction, so a branch that has done nothing starts again. */
         void changeIsolation(int level) throws SQLException {
             if (session.isPostgresql()) {
-                session.execute(composeIsolationSql(level));
+                session.executeWithoutSavepoint(composeIsolationSql(level));
             } else if (level != session.driver.getTransactionIsolation()) {
                 if (session.isUsed()) {
                     throw new SQLException("the isolation level must be set before the first statement at " + resource.name(),

@@ -418,6 +418,23 @@ final class Session implements InvocationHandler {
         }
     }
 
+    /** With {@code autosave}, pgjdbc would run it in a subtransaction, which cannot set the isolation level. */
+    void executeWithoutSavepoint(String sql) throws SQLException {
+        try {
+            Method getter = driver.getClass().getMethod("getAutosave");
+            Method setter = driver.getClass().getMethod("setAutosave", getter.getReturnType());
+            Object mode = getter.invoke(driver);
+            setter.invoke(driver, getter.getReturnType().getField("NEVER").get(null));
+            try {
+                execute(sql);
+            } finally {
+                setter.invoke(driver, mode);
+            }
+        } catch (ReflectiveOperationException e) { // another driver
+            execute(sql);
+        }
+    }
+
     private void discard(Throwable cause) {
         broken = true;
         try {
