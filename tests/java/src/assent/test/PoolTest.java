@@ -20,6 +20,7 @@ import io.micrometer.core.instrument.MeterRegistry;
 import io.micrometer.core.instrument.simple.SimpleMeterRegistry;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.RollbackException;
+import jakarta.transaction.Transaction;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Savepoint;
@@ -42,6 +43,7 @@ import org.springframework.core.NestedExceptionUtils;
 import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
+import org.springframework.jdbc.support.incrementer.MySQLMaxValueIncrementer;
 
 /** The sessions of the pools: their state, roles and waits. Each pool has one connection, so every borrower gets the same. */
 class PoolTest {
@@ -200,6 +202,23 @@ class PoolTest {
         } finally {
             jta.rollback();
         }
+    }
+
+    @Test
+    void anIncrementerThatCommitsWorksAsItsRefusalSays() throws Exception {
+        open();
+        World.sql(MARIADB).batchUpdate("create table ids (n int not null)", "insert into ids values (0)");
+        MySQLMaxValueIncrementer ids = new MySQLMaxValueIncrementer(b, "ids", "n");
+        jta.doubtPolicy().setRefused(List.of(), true);
+        jta.begin();
+        assertTrue(assertThrows(RuntimeException.class, ids::nextLongValue).getMessage().contains("NOT_SUPPORTED"));
+        jta.rollback();
+        jta.begin();
+        Transaction suspended = jta.suspend();
+        assertEquals(1, new MySQLMaxValueIncrementer(b, "ids", "n").nextLongValue());
+        jta.resume(suspended);
+        jta.rollback();
+        assertEquals("1", query(b, "select n from ids"));
     }
 
     @Test

@@ -270,7 +270,7 @@ final class Pool {
         SQLException refuseCommit(SQLException refusal) {
             jta.reportDoubt(DoubtfulWork.REFUSED_COMMITS, "the application has tried to commit at " + resource.name() + " within "
                     + "a JTA transaction. That was refused, but Spring commits the work so far if a checked exception ends the "
-                    + "method. Remove that commit");
+                    + "method. Remove that commit, or call its code, such as MySQLMaxValueIncrementer, with NOT_SUPPORTED");
             return refusal;
         }
 
