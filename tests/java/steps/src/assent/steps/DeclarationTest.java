@@ -37,6 +37,7 @@ import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Lazy;
 import org.springframework.context.support.GenericApplicationContext;
+import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
@@ -72,6 +73,20 @@ class DeclarationTest {
     static class SelfCall extends Base {
         void order(long[] counts, double factor) {
             take(counts.length > 1 ? counts[0] << 2 : (long) (factor * 2) + String.valueOf(this).length());
+        }
+    }
+
+    static class Reversal {
+        @Autowired
+        private JdbcTemplate jdbc;
+
+        @SagaStep(name = "book", compensate = "reverse")
+        public void book(int account, long count) {
+            jdbc.update("update account set balance = balance + ? where id = ?", count, account);
+        }
+
+        public void reverse(int account, long count) {
+            book(account, -count);
         }
     }
 
@@ -373,6 +388,20 @@ class DeclarationTest {
                     new Class<?>[] {Repository.class}, (self, method, args) -> 0));
             assertTrue(StepsTest.collectWarnings("assent.spring", "This may be", () -> context.getBean(Repository.class))
                     .toString().contains("has no effect on a proxy"));
+        }
+    }
+
+    @Test
+    void onlyAsACallbackMayAMethodCallItsStepOnThis() {
+        int account = Service.openAccount(POSTGRESQL);
+        try (ConfigurableApplicationContext context = start(add(Reversal.class).andThen(add(StepTester.class))
+                .andThen(c -> c.registerBean(JdbcTemplate.class, () -> new JdbcTemplate(c.getBean(DataSource.class)))))) {
+            Reversal steps = context.getBean(Reversal.class);
+            StepTester tester = context.getBean(StepTester.class);
+            assertEquals(List.of("book"), tester.rollBack(() -> steps.book(account, 5)));
+            StepsTest.assertRefused("without Spring's proxy", () -> tester.commit(() -> steps.reverse(account, 5)));
+            StepsTest.assertRefused("without Spring's proxy", () -> steps.reverse(account, 5));
+            assertEquals(0, Service.readBalance(POSTGRESQL, account));
         }
     }
 

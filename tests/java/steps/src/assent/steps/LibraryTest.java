@@ -23,6 +23,7 @@ import assent.client.Tcc;
 import assent.jta.DoubtfulWork;
 import assent.spring.steps.Comparison;
 import assent.spring.steps.SagaStep;
+import assent.spring.steps.StepTester;
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
 import jakarta.persistence.CollectionTable;
@@ -72,6 +73,8 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.function.Consumer;
+import java.util.logging.Level;
+import java.util.logging.Logger;
 import java.util.stream.Stream;
 import javax.xml.datatype.DatatypeFactory;
 import javax.xml.datatype.XMLGregorianCalendar;
@@ -109,6 +112,7 @@ import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.event.TransactionPhase;
 import org.springframework.transaction.event.TransactionalApplicationListener;
+import org.springframework.transaction.interceptor.TransactionAspectSupport;
 import org.springframework.transaction.support.AbstractPlatformTransactionManager;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronization;
@@ -697,6 +701,81 @@ class LibraryTest {
             LocaleContextHolder.resetLocaleContext();
         }
         assertEquals(List.of("de_DE Asia/Tokyo", "de_DE Asia/Tokyo"), seen);
+    }
+
+    @Test
+    void aCallbackThatReadsItsRequestIsReported() {
+        for (boolean reads : List.of(false, true)) {
+            int undo = store(() -> {
+                var request = ((ServletRequestAttributes) RequestContextHolder.getRequestAttributes()).getRequest();
+                assertEquals(reads ? null : "POST", reads ? request.getHeader("Tenant") : request.getMethod());
+                add(-1);
+            });
+            assertWarns(s, reads ? "reads the HTTP request" : null,
+                    () -> Service.awaitEnd(s.run(false, () -> steps.run(store(write), undo))));
+        }
+    }
+
+    @Test
+    void aStepThatMarksItsCallerFails() throws Exception {
+        List<String> xids = new CopyOnWriteArrayList<>();
+        s.stock.runWithin(() -> {
+            xids.add(s.jta.getTransactionKey());
+            steps.run(store(() -> {
+                add(1);
+                TransactionAspectSupport.currentTransactionStatus().setRollbackOnly();
+            }), store(() -> add(-10)));
+        });
+        Service.awaitEnd(xids.get(0));
+        assertEquals(0, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void theLogSaysThatARepetitionSkipsAFailedAfterCommitCallback() throws Exception {
+        int undo = store(() -> {
+            add(-1);
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void afterCommit() {
+                    throw new ArithmeticException();
+                }
+            });
+        });
+        List<String> errors = new CopyOnWriteArrayList<>();
+        Logger log = Logger.getLogger("assent.spring");
+        Level level = log.getLevel();
+        log.setLevel(Level.SEVERE);
+        log.setFilter(entry -> !errors.add(Service.describe(entry.getThrown())));
+        try {
+            Service.awaitEnd(s.run(false, () -> steps.run(store(write), undo)));
+        } finally {
+            log.setFilter(null);
+            log.setLevel(level);
+        }
+        assertTrue(errors.toString().contains("the repetition skips"), errors.toString());
+        assertEquals(0, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void aRollbackNamesTheErrorOfACompensationThatItHasAwaitedInVain() throws Exception {
+        CompletableFuture<String> returned = new CompletableFuture<>();
+        int undo = store(() -> add(returned.isDone() ? -1 : Integer.parseInt("not yet")));
+        List<String> warnings = StepsTest.collectWarnings("assent.jta", "Transaction {1} was rolled back",
+                () -> returned.complete(s.run(false, () -> steps.run(store(write), undo))));
+        Service.awaitEnd(returned.get());
+        assertTrue(warnings.toString().contains("not yet\""), warnings.toString());
+    }
+
+    @Test
+    void aCompensationMayUndoWhatATriggerOfItsStepHasWritten() {
+        Service.connect(POSTGRESQL).batchUpdate("create table deposit (id int)",
+                "create function book_deposit() returns trigger language plpgsql as "
+                        + "'begin update account set balance = balance + 1 where id = new.id; return new; end'",
+                "create trigger book_deposit after insert on deposit for each row execute function book_deposit()");
+        StepTester tester = s.context.getBean(StepTester.class);
+        tester.rollBack(() -> steps.run(store(() -> s.jdbc().update("insert into deposit values (?)", account)),
+                store(() -> add(-1))));
+        assertEquals(0, readBalance(POSTGRESQL, account));
     }
 
     @Test

@@ -54,6 +54,7 @@ import org.springframework.web.bind.annotation.PathVariable;
 import org.springframework.web.bind.annotation.RequestMapping;
 import org.springframework.web.bind.annotation.RestController;
 import org.springframework.web.client.RestTemplate;
+import org.springframework.web.context.request.RequestContextListener;
 import org.springframework.web.servlet.HandlerInterceptor;
 import org.springframework.web.servlet.handler.MappedInterceptor;
 
@@ -214,6 +215,13 @@ class Shop {
     @ConditionalOnProperty("shop.scripts")
     LibraryTest.Scripts scripts() {
         return new LibraryTest.Scripts();
+    }
+
+    /** Unlike Spring Boot's filter, it also precedes the callbacks. */
+    @Bean
+    @ConditionalOnProperty("shop.scripts")
+    RequestContextListener requestListener() {
+        return new RequestContextListener();
     }
 
     @TransactionalEventListener(phase = TransactionPhase.BEFORE_COMMIT)

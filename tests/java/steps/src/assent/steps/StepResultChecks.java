@@ -31,7 +31,6 @@ import org.apache.ibatis.session.ExecutorType;
 import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
-import org.springframework.transaction.interceptor.TransactionAspectSupport;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** Steps in a service that refuses doubtful work, except that of the step "take", and whose pool has four connections. */
@@ -132,12 +131,6 @@ record StepResultChecks(Service s) {
         });
         assertEquals(List.of(), collectWarnings("assent.spring", "This may be", () -> rollBack(credit, debit)));
         checkInserts(account, credit, audit);
-        int decline = store(() -> {
-            s.stock.add(account, 0, Way.JDBC);
-            TransactionAspectSupport.currentTransactionStatus().setRollbackOnly();
-        });
-        LateCommitChecks.assertWarns(s, "has marked a caller", () -> s.stock.runWithin(() -> s.context.getBean(Shop.Plain.class)
-                .runPlain(decline, store(() -> s.stock.add(account, 0, Way.JDBC)))));
         checkCallersState(credit, debit);
         assertWarning("has not written", () -> rollBack(audit, credit));
         assertWarning("has matched no row", () -> rollBack(credit, store(() -> s.stock.add(0, 1, Way.JDBC))));

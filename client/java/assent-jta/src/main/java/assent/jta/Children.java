@@ -198,14 +198,29 @@ final class Children {
             if (ownsSteps || undoesNested) {
                 latest = awaitEnd("/transaction/rollback", state, System.nanoTime());
             }
-            if (undoesNested && PENDING.contains(latest.path("status").asText())) {
-                return "the cluster has not undone its nested transactions yet";
+            if ((ownsSteps || undoesNested) && PENDING.contains(latest.path("status").asText())) {
+                String error = findLastError();
+                if (undoesNested || !error.isEmpty()) {
+                    return "the cluster has not undone its " + (undoesNested ? "nested transactions" : "steps") + " yet" + error;
+                }
             }
         } catch (AssentException e) { // the decision stands
             AssentJta.LOG.log(Level.DEBUG, "Cannot read the transactions within " + xid, e);
         }
         String outcome = latest.path("outcome").asText();
         return outcome.isEmpty() ? null : "it has the outcome " + outcome + ", so a part of its work may have stayed";
+    }
+
+    /** Of this transaction or a descendant, as the end of a sentence; or empty. */
+    private String findLastError() {
+        for (JsonNode node : client.get("/transaction/" + xid + "/tree").path("nodes")) {
+            String error = !PENDING.contains(node.path("status").asText()) ? ""
+                    : client.get("/transaction/" + BranchId.encode(node.path("xid").asText())).path("lastError").asText();
+            if (!error.isEmpty()) {
+                return ". The last error: " + error;
+            }
+        }
+        return "";
     }
 
     /** Waits for a limited time until the leader has committed all descendants, and returns the root's {@code outcome}. */

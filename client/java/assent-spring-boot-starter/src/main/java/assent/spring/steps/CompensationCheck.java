@@ -67,7 +67,8 @@ final class CompensationCheck {
         } else if (changes.written() != 0 && changes.written() != Changes.ALL) {
             long ofStep = innerTables.getOrDefault(step.method.name, 0L) // it may well insert into a table of its own
                     | ((changes.written() & token) == 0 ? ownTables.getOrDefault(step.method.name, 0L) : 0);
-            if (token == IS_KNOWN || token > IS_KNOWN && ((changes.modified() | changes.written() & ofStep) & ~token) != 0) {
+            if (token == IS_KNOWN || token > IS_KNOWN && ((changes.modified() | changes.written() & ofStep) & ~token) != 0
+                    && !hasTrigger(step, token)) {
                 doubt.warn("its compensation changes a table that the step has not written. If the step has declined, it must "
                         + "throw. The steps and listed services that it calls are undone without its compensation");
             } else if (token == HAS_ONLY_READ && changes.modified() != 0) {
@@ -79,6 +80,13 @@ final class CompensationCheck {
                         + "return false to have it repeated");
             }
         }
+    }
+
+    /** Through a trigger on one of these tables, the step may have written any other. */
+    private static boolean hasTrigger(BoundStep step, long tables) {
+        return run(step, jdbc -> jdbc.queryForList("select event_object_table from information_schema.triggers where "
+                + "trigger_name not like 'assent%'", String.class)).stream()
+                .anyMatch(table -> (Changes.hashTable(table) & tables) != 0);
     }
 
     /** The guard row has declared PostgreSQL's fence, so these statements need not use {@code execute()}. */

@@ -143,11 +143,6 @@ final class Doubts {
         }
     }
 
-    void warnOfMark(StepMethod step) {
-        jta.doubtPolicy().warn(DoubtfulWork.REFUSED_COMMITS, DoubtPolicy.Refusal.NEVER, "the step " + step.name + " is not "
-                + "@Transactional, so its setRollbackOnly() has marked a caller, and its own work commits. To fail, throw");
-    }
-
     void warnOfKind(StepMethod step) {
         if (warned.add(step.name)) {
             LOG.log(Level.WARNING, "This may be a mistake: {0}", "the step " + step.name + " has changed between @SagaStep and "

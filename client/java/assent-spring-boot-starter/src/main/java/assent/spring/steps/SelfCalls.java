@@ -10,7 +10,9 @@ import java.util.BitSet;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
+import java.util.Objects;
 import java.util.Set;
+import java.util.stream.Stream;
 import org.springframework.aop.support.AopUtils;
 import org.springframework.asm.ClassReader;
 import org.springframework.asm.ClassVisitor;
@@ -37,6 +39,8 @@ final class SelfCalls extends ClassVisitor {
     private final Set<String> stepTypes = new HashSet<>();
     /** The internal names of the nested classes that have an outer object. */
     private final Set<String> innerClasses = new HashSet<>();
+    /** A callback may reuse the step's method. {@link PlainCalls} refuses that if the application calls the callback itself. */
+    private final Set<String> callbacks = new HashSet<>();
     private String className;
     private String caller;
 
@@ -45,8 +49,12 @@ final class SelfCalls extends ClassVisitor {
     }
 
     /** Returns which method does what, or null. */
-    static String findCaller(Class<?> type, Method step) {
+    static String findCaller(StepMethod declared) {
+        Class<?> type = declared.type;
+        Method step = declared.method;
         SelfCalls scan = new SelfCalls();
+        Stream.of(declared.confirm, declared.cancel).filter(Objects::nonNull)
+                .forEach(each -> scan.callbacks.add(each.method().getName() + Type.getMethodDescriptor(each.method())));
         Set<Class<?>> hierarchy = new LinkedHashSet<>();
         collectHierarchy(type, hierarchy);
         Set<Class<?>> scanned = new LinkedHashSet<>(hierarchy);
@@ -92,7 +100,7 @@ final class SelfCalls extends ClassVisitor {
 
     @Override
     public MethodVisitor visitMethod(int access, String name, String descriptor, String signature, String[] exceptions) {
-        return (access & Opcodes.ACC_BRIDGE) != 0 ? null
+        return (access & Opcodes.ACC_BRIDGE) != 0 || callbacks.contains(name + descriptor) ? null
                 : new Stack(name, signatures.contains(name + descriptor),
                         (access & Opcodes.ACC_STATIC) == 0 && owners.contains(className));
     }

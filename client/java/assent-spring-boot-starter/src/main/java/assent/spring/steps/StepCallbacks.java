@@ -21,7 +21,7 @@ final class StepCallbacks {
         this.steps = steps;
     }
 
-    /** Returns the guard's verdict. After an exception nothing has been committed, and the call is to be repeated. */
+    /** Returns the guard's verdict. After an exception the call is to be repeated. */
     Guard.Verdict run(String name, Call call, JsonNode body) throws Throwable {
         CallThreads.noteArrival();
         BoundStep step = steps.findStep(name);

@@ -190,7 +190,7 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
 
     private BoundStep register(StepMethod method, Object bean, String beanName) {
         requireSingleton(beanName);
-        String caller = SelfCalls.findCaller(method.type, method.method);
+        String caller = SelfCalls.findCaller(method);
         method.require(caller == null, caller + ", which bypasses Spring's proxy, so nothing would compensate it. Move the "
                 + "step to another bean");
         method.require(bean instanceof Advised || !Modifier.isFinal(method.type.getModifiers()),

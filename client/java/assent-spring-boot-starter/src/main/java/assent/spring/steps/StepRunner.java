@@ -26,7 +26,7 @@ import org.springframework.util.ClassUtils;
 final class StepRunner {
     static final String PATH = "/assent/steps/";
     private static final String EXECUTION = Execution.class.getName();
-    private static final boolean HAS_WEB = ClassUtils.isPresent("org.springframework.http.ResponseEntity", null);
+    static final boolean HAS_WEB = ClassUtils.isPresent("org.springframework.http.ResponseEntity", null);
 
     final AssentJta jta;
     final StepTransactions transactions;
@@ -42,7 +42,8 @@ final class StepRunner {
         private final transient Object result;
 
         ErrorResult(Object result) {
-            super("it has returned a response that is not 2xx, an exception or false", null, true, false);
+            super("it has returned a response that is not 2xx, an exception or false, or asked for a rollback",
+                    null, true, false);
             this.result = result;
         }
     }
@@ -187,10 +188,8 @@ final class StepRunner {
         Runnable checkEntities = watchEntities(method, call.getArguments());
         boolean wasMarked = SpringInternals.isMethodMarked();
         Object result = call.proceed();
-        if (!wasMarked && SpringInternals.isMethodMarked()) {
-            doubts.warnOfMark(method);
-        }
-        if (result instanceof Throwable || Boolean.FALSE.equals(result) && !method.keepsResult()
+        if (!wasMarked && SpringInternals.isMethodMarked() // without @Transactional, it finds the status of a caller
+                || result instanceof Throwable || Boolean.FALSE.equals(result) && !method.keepsResult()
                 || HAS_WEB && ErrorResponses.isError(result)) {
             throw new ErrorResult(result);
         }

@@ -31,6 +31,7 @@ import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.jdbc.support.SQLExceptionSubclassTranslator;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.TransactionException;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -133,7 +134,14 @@ final class StepScope {
                 rollBack(status, e);
                 throw e;
             }
-            manager.commit(status);
+            Transaction own = jta.getTransaction();
+            try {
+                manager.commit(status);
+            } catch (RuntimeException e) {
+                throw !isCallback || e instanceof TransactionException || !jta.hasLeft(own) ? e : new IllegalStateException(
+                        "an afterCommit callback has failed after the work had committed, so the repetition skips this and later "
+                        + "callbacks. Do their work by hand, and send such work through the outbox", e);
+            }
             Mappers.clearCaches();
             if (caller != null) {
                 caller.reportStaleEntities();
