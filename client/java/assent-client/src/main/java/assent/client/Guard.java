@@ -4,6 +4,7 @@ import assent.client.internal.CallThreads;
 import assent.client.internal.HandlerWatch;
 import assent.client.internal.OwnSql;
 import assent.client.internal.WaitingMessages;
+import assent.client.internal.WaitingMessages.Running;
 import assent.client.internal.Warnings;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
@@ -263,19 +264,17 @@ public final class Guard {
 
     /** {@code beforeCommit} follows the last statement of work that has succeeded, unless JTA commits it. */
     Verdict run(Call call, Effect effect, int requestHash, Runnable beforeCommit) throws SQLException {
-        OutboxParent outer = OutboxParent.get();
-        Call outerCall = WaitingMessages.setRunningCall(call);
+        Running outer = WaitingMessages.swapCall(null);
         try {
             return runTransaction(call, effect, requestHash, beforeCommit);
         } finally {
-            OutboxParent.restore(outer);
-            WaitingMessages.setRunningCall(outerCall);
+            WaitingMessages.swapCall(outer);
         }
     }
 
     private Verdict runTransaction(Call call, Effect effect, int requestHash, Runnable beforeCommit) throws SQLException {
         return LocalTransaction.run(dataSource, (connection, fenced) -> {
-            OutboxParent.enter(connection, call);
+            WaitingMessages.swapCall(new Running(call, connection));
             GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);
             Verdict verdict = CallSites.noteEntry(call, fenced ? rows.enter() : rows.enterUnfinished(), effect, requestHash);
             if (verdict == Verdict.RUN) {

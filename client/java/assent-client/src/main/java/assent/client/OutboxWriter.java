@@ -97,7 +97,10 @@ public final class OutboxWriter {
             }
             OutboxMessage message = new OutboxMessage(key, step, json);
             Call call = message.isIndependent ? null : findCall(connection);
-            String parent = call != null ? call.xid() : message.isIndependent ? null : message.parent;
+            XaTransaction xa = message.isIndependent || !connection.isWrapperFor(XaTransaction.class) ? null
+                    : connection.unwrap(XaTransaction.class);
+            String parent = call != null ? call.xid() : xa != null && xa.stepOwner() != null ? xa.stepOwner()
+                    : message.isIndependent ? null : message.parent;
             if (parent != null) {
                 WaitingMessages.add(parent, message.url, message.orderingKey);
             } else if (!message.isIndependent && WaitingMessages.isUndoing(message.url, message.orderingKey)) {
@@ -106,8 +109,7 @@ public final class OutboxWriter {
             }
             lastConnection = connection;
             ordered |= key != null;
-            boolean isXa = parent == null && !message.isIndependent && connection.isWrapperFor(XaTransaction.class);
-            String branch = isXa ? connection.unwrap(XaTransaction.class).xid() : call != null ? call.branch() : null;
+            String branch = call != null ? call.branch() : xa != null && parent == null ? xa.xid() : null;
             String xid = sendRow(connection, message, parent, branch);
             if (xid != null) {
                 return xid;
@@ -201,15 +203,12 @@ public final class OutboxWriter {
     }
 
     private Call findCall(Connection connection) {
-        OutboxParent parent = OutboxParent.get();
-        if (parent == null || parent.connection() != connection) {
-            return null;
-        }
-        if (!parent.call().namespace().equals(client.namespace())) {
+        Call call = WaitingMessages.findUndecidedCall(connection);
+        if (call != null && !call.namespace().equals(client.namespace())) {
             warnOnce("A message cannot wait for a transaction of another namespace than that of the outbox's client");
             return null;
         }
-        return parent.call();
+        return call;
     }
 
     private String insert(Connection connection, OutboxTable target, OutboxMessage message, String parent, String branch)

@@ -290,12 +290,6 @@ public final class AssentJta
         }
     }
 
-    /** Not part of the API. Within a step, the xid of the outermost transaction; otherwise null. */
-    public String findStepOwner() {
-        GlobalTransaction transaction = activeTransaction();
-        return transaction == null || transaction.completion.step() == null ? null : transaction.completion.step().owner();
-    }
-
     /** Not part of the API. A write has been committed outside the thread's transaction, so a rollback is flagged. */
     public void noteOutsideWrite(String reason) {
         requireTransaction().completion.children().recordOutsideWrite(reason);

@@ -416,7 +416,7 @@ final class Pool {
         }
 
         XaTransaction identifyTransaction() {
-            return new XaTransaction(transaction.completion.xid());
+            return new XaTransaction(xid(), transaction.completion.step() == null ? null : transaction.completion.step().owner());
         }
 
         /** After it has voted as a reader. */

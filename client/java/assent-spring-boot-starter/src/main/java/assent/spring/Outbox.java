@@ -117,9 +117,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         AssentJta jta = OpenManagers.findOwner(dataSource);
         checkTransaction(jta);
         Hooks hooks = findHooks();
-        String parent = jta == null ? null : jta.findStepOwner();
-        Step sent = parent == null ? step : step.option("parent", parent);
-        String xid = jdbc.execute((ConnectionCallback<String>) proxy -> hooks.batch.sendWithKey(unwrap(proxy), key, sent));
+        String xid = jdbc.execute((ConnectionCallback<String>) proxy -> hooks.batch.sendWithKey(unwrap(proxy), key, step));
         hooks.watchLocks(key);
         checkOrder(hooks, key);
         hooks.scheduleLastStep(jta);

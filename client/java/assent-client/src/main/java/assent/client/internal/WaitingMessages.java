@@ -1,6 +1,7 @@
 package assent.client.internal;
 
 import assent.client.Call;
+import java.sql.Connection;
 import java.util.Arrays;
 import java.util.Objects;
 
@@ -8,17 +9,28 @@ import java.util.Objects;
 public final class WaitingMessages {
     /** Two for each message: the hashes of its transaction with its URL, and with its key. */
     private static final long[] HASHES = new long[4096];
-    private static final ThreadLocal<Call> RUNNING = new ThreadLocal<>();
+    private static final ThreadLocal<Running> RUNNING = new ThreadLocal<>();
     private static int next;
 
     private WaitingMessages() {
     }
 
-    /** The thread runs this guarded call, or none. Returns the previous one. */
-    public static Call setRunningCall(Call call) {
-        Call outer = RUNNING.get();
-        RUNNING.set(call);
+    /** A guarded call. {@code connection} is null unless the messages on it may wait for the call's transaction. */
+    public record Running(Call call, Connection connection) {
+    }
+
+    /** The thread runs this call, or none. Returns the previous one. */
+    public static Running swapCall(Running running) {
+        Running outer = RUNNING.get();
+        RUNNING.set(running);
         return outer;
+    }
+
+    /** Or null. A confirm or a compensation follows the decision, and a broker's message has no transaction. */
+    public static Call findUndecidedCall(Connection connection) {
+        Call call = RUNNING.get() == null || RUNNING.get().connection != connection ? null : RUNNING.get().call;
+        return call != null && (call.op().equals("try") || call.op().equals("action") && !GuardEntry.isDelivery(call)) ? call
+                : null;
     }
 
     public static synchronized void add(String xid, String url, String key) {
@@ -29,7 +41,7 @@ public final class WaitingMessages {
 
     /** Whether the thread undoes a transaction that has had a message with this URL or key. */
     public static boolean isUndoing(String url, String key) {
-        Call call = RUNNING.get();
+        Call call = RUNNING.get() == null ? null : RUNNING.get().call;
         if (call == null || !call.op().equals("compensate") && !call.op().equals("cancel")) {
             return false;
         }

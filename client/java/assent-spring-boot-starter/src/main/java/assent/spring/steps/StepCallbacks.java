@@ -108,12 +108,12 @@ final class StepCallbacks {
             CurrentStep.CURRENT.set(current);
             Execution execution = new Execution(runner.jta, callback.method(), arguments);
             Runnable checkEntities = runner.watchEntities(method, arguments);
-            Call outer = WaitingMessages.setRunningCall(call);
+            WaitingMessages.Running outer = WaitingMessages.swapCall(new WaitingMessages.Running(call, null));
             Object returned;
             try {
                 returned = step.invoke(callback, arguments, execution);
             } finally {
-                WaitingMessages.setRunningCall(outer);
+                WaitingMessages.swapCall(outer);
             }
             if (callback.method().getReturnType() != void.class && !Boolean.TRUE.equals(returned)) {
                 throw new IllegalStateException(callback.method().getName() + "() has returned " + returned);
