@@ -2,6 +2,7 @@ package assent.jta;
 
 import assent.client.AssentException;
 import assent.client.internal.OwnSql;
+import assent.client.internal.RollbackWarnings;
 import assent.client.internal.XaTransaction;
 import assent.jta.internal.BulkInserts;
 import assent.jta.internal.DoubtPolicy;
@@ -412,7 +413,7 @@ final class Pool {
 
         /** Call it right after a successful rollback. */
         boolean hasKeptChanges() {
-            return !released && session.isMysql() && session.isUsed() && session.hasKeptChanges();
+            return !released && session.isMysql() && session.isUsed() && RollbackWarnings.hasKeptChanges(session.driver);
         }
 
         XaTransaction identifyTransaction() {

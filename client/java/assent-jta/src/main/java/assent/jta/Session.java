@@ -507,16 +507,7 @@ final class Session implements InvocationHandler {
         }
         execute("savepoint assent_check");
         execute("rollback to savepoint assent_check");
-        return hasKeptChanges();
-    }
-
-    boolean hasKeptChanges() {
-        try {
-            return RollbackWarnings.hasKeptChanges(driver);
-        } catch (SQLException e) {
-            AssentJta.LOG.log(Level.DEBUG, "Cannot read the warnings of a rollback", e);
-            return false;
-        }
+        return RollbackWarnings.hasKeptChanges(driver);
     }
 
     /**

@@ -13,14 +13,16 @@ public final class RollbackWarnings {
     }
 
     /** Whether it has left changes in a table of an engine such as MyISAM. */
-    public static boolean hasKeptChanges(Connection connection) throws SQLException {
+    public static boolean hasKeptChanges(Connection connection) {
         try (Statement statement = connection.createStatement(); ResultSet warnings = statement.executeQuery("show warnings")) {
             while (warnings.next()) {
                 if (warnings.getInt(2) == INCOMPLETE_ROLLBACK) {
                     return true;
                 }
             }
-            return false;
+        } catch (SQLException e) {
+            System.getLogger("assent.client").log(System.Logger.Level.DEBUG, "Cannot read the warnings of a rollback", e);
         }
+        return false;
     }
 }
