@@ -82,7 +82,7 @@ class CommitTest {
             implements AutoCloseable {
         static Unit open(boolean isJta) {
             ConfigurableApplicationContext context = !isJta
-                    ? StarterTest.start(OutboxTest.OwnPool.class, "assent.nodes=" + World.NODES)
+                    ? StarterTest.start(OutboxFixture.OwnPool.class, "assent.nodes=" + World.NODES)
                     : StarterTest.start(StarterTest.Bare.class, "assent.nodes=" + World.NODES,
                             "assent.datasources.bank-a.url=" + POSTGRESQL, "assent.datasources.bank-a.username=assent",
                             "assent.datasources.bank-a.password=" + World.PASSWORD);
@@ -175,7 +175,8 @@ class CommitTest {
 
     @Test
     void aCallbackOfJpaCannotEndTheTransactionUnnoticed() throws SQLException {
-        try (ConfigurableApplicationContext context = StarterTest.start(OutboxTest.OwnPool.class, "assent.nodes=" + World.NODES);
+        try (ConfigurableApplicationContext context = StarterTest.start(OutboxFixture.OwnPool.class,
+                "assent.nodes=" + World.NODES);
                 EntityManagerFactory unit =
                         Transfers.createUnit(factory -> factory.setDataSource(context.getBean(DataSource.class)), Map.of())) {
             DataSource pool = context.getBean(DataSource.class);

@@ -282,7 +282,8 @@ class GuardedCallTest {
         List<String> warnings = new ArrayList<>();
         Logger log = Logger.getLogger("assent.spring");
         World.openAccount(POSTGRESQL);
-        try (ConfigurableApplicationContext context = StarterTest.start(OutboxTest.OwnPool.class, "assent.nodes=" + World.NODES,
+        try (ConfigurableApplicationContext context = StarterTest.start(OutboxFixture.OwnPool.class,
+                "assent.nodes=" + World.NODES,
                 "logging.level.assent.spring=warn", "assent.datasources.bank-b.url=" + MARIADB,
                 "assent.datasources.bank-b.username=assent", "assent.datasources.bank-b.password=" + World.PASSWORD)) {
             log.setFilter(one -> warnings.add(one.getMessage() + Arrays.toString(one.getParameters())));

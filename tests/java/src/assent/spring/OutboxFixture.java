@@ -1,0 +1,117 @@
+package assent.spring;
+
+import static assent.test.World.CLIENT;
+import static assent.test.World.MARIADB;
+import static assent.test.World.POSTGRESQL;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import assent.test.World;
+import com.sun.net.httpserver.HttpServer;
+import com.zaxxer.hikari.HikariDataSource;
+import java.net.InetSocketAddress;
+import java.nio.charset.StandardCharsets;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.function.BiConsumer;
+import java.util.logging.Logger;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.AfterEach;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.annotation.Bean;
+import org.springframework.jdbc.support.JdbcTransactionManager;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/** A receiver of messages, and the pools and transactions of their senders. */
+abstract class OutboxFixture {
+    static final Map<String, String> URLS = Map.of("bank-a", POSTGRESQL, "bank-b", MARIADB);
+
+    private final HttpServer receiver = assertDoesNotThrow(() -> HttpServer.create(new InetSocketAddress("127.0.0.1", 0), 0));
+    final List<String> received = new CopyOnWriteArrayList<>();
+    final String url = "http://127.0.0.1:" + receiver.getAddress().getPort();
+    final String key = UUID.randomUUID().toString();
+
+    static class OwnPool extends StarterTest.Bare {
+        @Bean
+        HikariDataSource dataSource() {
+            HikariDataSource pool = new HikariDataSource();
+            pool.setDataSource(World.plain(POSTGRESQL));
+            return pool;
+        }
+    }
+
+    static class ManagedPool extends OwnPool {
+        static PlatformTransactionManager manager;
+
+        @Bean
+        PlatformTransactionManager transactionManager(DataSource pool) {
+            manager = new JdbcTransactionManager(pool);
+            return manager;
+        }
+    }
+
+    static class OwnMariadbPool extends OwnPool {
+        @Bean
+        @Override
+        HikariDataSource dataSource() {
+            HikariDataSource pool = new HikariDataSource();
+            pool.setDataSource(World.plain(MARIADB + "?allowMultiQueries=true"));
+            return pool;
+        }
+    }
+
+    OutboxFixture() {
+        receiver.createContext("/", exchange -> {
+            try (exchange) {
+                received.add(new String(exchange.getRequestBody().readAllBytes(), StandardCharsets.UTF_8));
+                exchange.sendResponseHeaders(200, -1);
+            }
+        });
+        receiver.start();
+    }
+
+    @AfterEach
+    void stopReceiver() {
+        receiver.stop(0);
+    }
+
+    void assertDelivered(Integer... payloads) throws Exception {
+        World.await("they arrive", () -> received.stream().distinct().count() >= payloads.length);
+        World.await("the key is drained", () -> CLIENT.get("/ordering-keys?orderingKey=" + key).path("keys").isEmpty());
+        assertEquals(List.of(payloads), received.stream().distinct().map(Integer::valueOf).toList());
+    }
+
+    static void run(PlatformTransactionManager manager, int propagation, boolean commits, Runnable work) {
+        TransactionTemplate template = new TransactionTemplate(manager);
+        template.setPropagationBehavior(propagation);
+        template.executeWithoutResult(status -> {
+            work.run();
+            if (!commits) {
+                status.setRollbackOnly();
+            }
+        });
+    }
+
+    static void commit(PlatformTransactionManager manager, Runnable work) {
+        run(manager, TransactionDefinition.PROPAGATION_REQUIRED, true, work);
+    }
+
+    static List<String> collectWarnings(Class<?> pool, String resource, BiConsumer<DataSource, Outbox> work) {
+        List<String> warnings = new ArrayList<>();
+        List<Logger> logs = List.of(Logger.getLogger("assent.spring"), Logger.getLogger("assent.jta"));
+        try (ConfigurableApplicationContext context = StarterTest.start(pool, "assent.nodes=" + World.NODES,
+                "assent.outbox-resource=" + resource, "logging.level.assent.spring=warn", "logging.level.assent.jta=warn")) {
+            logs.forEach(log -> log.setFilter(one -> warnings.add(one.getMessage() + Arrays.toString(one.getParameters()))));
+            work.accept(context.getBean(DataSource.class), context.getBean(Outbox.class));
+        } finally {
+            logs.forEach(log -> log.setFilter(null));
+        }
+        return warnings;
+    }
+}
