@@ -8,12 +8,9 @@ import static assent.steps.Service.readBalance;
 import static assent.steps.Shop.store;
 import static assent.steps.StepsTest.assertRefused;
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
-import static org.springframework.transaction.TransactionDefinition.PROPAGATION_NESTED;
-import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRED;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
 
 import assent.client.AssentException;
@@ -21,11 +18,10 @@ import assent.client.Guard;
 import assent.client.Step;
 import assent.client.Tcc;
 import assent.jta.DoubtfulWork;
-import assent.spring.steps.Comparison;
 import assent.spring.steps.SagaStep;
-import assent.spring.steps.StepTester;
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
+import assent.steps.StepArgumentChecks.Tool;
 import jakarta.persistence.CollectionTable;
 import jakarta.persistence.Column;
 import jakarta.persistence.ElementCollection;
@@ -46,37 +42,23 @@ import jakarta.transaction.RollbackException;
 import java.net.HttpURLConnection;
 import java.net.URI;
 import java.nio.ByteBuffer;
-import java.nio.ByteOrder;
 import java.sql.Connection;
 import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
-import java.util.Arrays;
-import java.util.Collections;
-import java.util.Comparator;
 import java.util.HashMap;
-import java.util.LinkedHashMap;
-import java.util.LinkedHashSet;
 import java.util.List;
-import java.util.Locale;
 import java.util.Map;
 import java.util.Properties;
 import java.util.Set;
 import java.util.SortedSet;
-import java.util.TimeZone;
-import java.util.TreeSet;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.function.Consumer;
-import java.util.logging.Level;
-import java.util.logging.Logger;
-import java.util.stream.Stream;
-import javax.xml.datatype.DatatypeFactory;
 import javax.xml.datatype.XMLGregorianCalendar;
 import org.apache.ibatis.annotations.CacheNamespace;
 import org.apache.ibatis.annotations.Select;
@@ -89,7 +71,7 @@ import org.hibernate.type.SqlTypes;
 import org.jdbi.v3.core.Jdbi;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
-import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Nested;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
@@ -97,7 +79,6 @@ import org.junit.jupiter.params.provider.ValueSource;
 import org.mybatis.spring.SqlSessionFactoryBean;
 import org.mybatis.spring.SqlSessionTemplate;
 import org.springframework.context.PayloadApplicationEvent;
-import org.springframework.context.i18n.LocaleContextHolder;
 import org.springframework.dao.DataAccessException;
 import org.springframework.http.HttpEntity;
 import org.springframework.http.HttpHeaders;
@@ -112,30 +93,18 @@ import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.event.TransactionPhase;
 import org.springframework.transaction.event.TransactionalApplicationListener;
-import org.springframework.transaction.interceptor.TransactionAspectSupport;
 import org.springframework.transaction.support.AbstractPlatformTransactionManager;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
-import org.springframework.util.LinkedCaseInsensitiveMap;
 import org.springframework.util.ReflectionUtils;
 import org.springframework.web.client.RestTemplate;
 import org.springframework.web.context.request.RequestContextHolder;
 import org.springframework.web.context.request.ServletRequestAttributes;
 
 /** What Jdbi, MyBatis, Hibernate and Spring do by themselves within a transaction, with {@code assent.strict=all}. */
-class LibraryTest {
-    private static final ThreadLocal<long[]> FEE = ThreadLocal.withInitial(() -> new long[1]);
-    private static final List<String> UNSPLIT = new CopyOnWriteArrayList<>();
-    private static Service s;
-    private static EntityManagerFactory unit;
-    private static EntityManager entities;
-    private static Scripts steps;
-
-    private final int account = openAccount(POSTGRESQL);
-    private final Code write = () -> add(1);
-
+class LibraryTest extends LibraryFixture {
     @Entity
     @Table(name = "ticket")
     @FilterDef(name = "recent")
@@ -362,37 +331,12 @@ class LibraryTest {
         s.close();
     }
 
-    @BeforeEach
-    void resetPolicy() {
-        s.jta.setIntendedWork(Set.of());
-        s.jta.doubtPolicy().setRefused(Set.of(), true);
+    @Nested
+    class Arguments extends StepArgumentChecks {
     }
 
-    private void add(int count) {
-        s.jdbc().update("update account set balance = balance + ? where id = ?", count, account);
-    }
-
-    private static void join(Code handler) {
-        s.run(true, () -> s.call(s, handler));
-    }
-
-    private static void runStep(Code work) {
-        s.run(true, () -> steps.run(store(work), 0));
-    }
-
-    private static void nest(Code work) {
-        new UnseenWriteChecks(s, s).runApart(PROPAGATION_NESTED, work);
-    }
-
-    /** The work adds 1. It warns, can be refused and can be declared. */
-    private void checkListed(DoubtfulWork kind, String text, Code work) {
-        assertWarns(s, text, () -> s.run(true, work));
-        s.jta.doubtPolicy().setRefused(Set.of(kind), true);
-        assertRefused(text, () -> s.run(true, work));
-        resetPolicy();
-        s.jta.setIntendedWork(Set.of(kind));
-        assertWarns(s, null, () -> s.run(true, work));
-        assertEquals(4, readBalance(POSTGRESQL, account));
+    @Nested
+    class Effects extends StepEffectChecks {
     }
 
     @Test
@@ -542,134 +486,6 @@ class LibraryTest {
     }
 
     @Test
-    void anotherWriteDoesNotHideACompensationThatMatchesNoRow() {
-        Service.connect(POSTGRESQL).execute("create table attempt (n int)");
-        for (int id : List.of(account, -1)) {
-            int undo = store(() -> {
-                s.jdbc().update("update account set balance = balance - 1 where id = ?", id);
-                s.jdbc().update("insert into attempt values (1)");
-            });
-            assertWarns(s, id < 0 ? "matched no row" : null,
-                    () -> Service.awaitEnd(s.run(false, () -> steps.run(store(write), undo))));
-        }
-        assertEquals(2, readBalance(POSTGRESQL, account));
-    }
-
-    @Test
-    void aStepWithAWriteOfNoRowIsReported() {
-        Service.connect(POSTGRESQL).batchUpdate("create table coupon (n int primary key)", "insert into coupon values (1)");
-        Code miss = () -> s.jdbc().update("update account set balance = 0 where id = -1");
-        assertWarns(s, "has run no statement", () -> runStep(() -> { }));
-        assertWarns(s, "changed no row", () -> runStep(() -> List.of(write, miss).forEach(Shop::run)));
-        assertWarns(s, "changed no row", () -> runStep(() -> s.jdbc().queryForList(
-                "with i as (insert into coupon values (1) on conflict do nothing returning 1) select count(*) from i")));
-        assertWarns(s, null, () -> runStep(() -> s.jdbc().queryForList(
-                "update account set balance = 5 where id = ? returning 1", account)));
-        assertWarns(s, null, () -> runStep(() -> {
-            s.jdbc().update("update coupon set n = n where n = 0");
-            s.jdbc().update("insert into coupon select max(n) + 1 from coupon");
-        }));
-    }
-
-    @Test
-    void aCompensationThatUndoesWhatItsStepHasOnlyFoundIsReported() {
-        Code read = () -> s.jdbc().queryForList("select * from account where id = ?", account);
-        Code undo = () -> add(-1);
-        for (List<Code> work : List.of(List.of(read, undo), List.of(write, undo), List.of(read, read))) {
-            assertWarns(s, work.equals(List.of(read, undo)) ? "has only read" : null, () -> Service.awaitEnd(
-                    s.run(false, () -> steps.runWithResult(store(work.get(0)), store(work.get(1))))));
-        }
-    }
-
-    @Test
-    void anEmbeddedValueIsComparedWithItsColumns() {
-        Service.connect(POSTGRESQL).update("insert into offer values (?, 5, 'EUR', 0)", account);
-        List<Integer> runs = new CopyOnWriteArrayList<>();
-        Code view = () -> runs.add(++entities.find(Offer.class, account).views);
-        s.run(true, () -> {
-            steps.run(store(write), 0);
-            view.run();
-        });
-        assertWarns(s, null, () -> Service.awaitEnd(s.run(false, () -> steps.run(store(view), store(view)))));
-        assertEquals(List.of(1, 2, 3, 4, 5), runs);
-        Code reprice = () -> Service.connect(POSTGRESQL).update("update offer set cents = cents + 1 where id = ?", account);
-        assertRefused("the field price", () -> s.run(true, () -> {
-            Offer offer = entities.find(Offer.class, account);
-            steps.run(store(() -> List.of(write, reprice).forEach(Shop::run)), store(() -> add(-1)));
-            offer.views++;
-        }));
-    }
-
-    @Test
-    void aJsonValueWithoutEqualsIsComparedByItsFields() {
-        JdbcTemplate other = Service.connect(POSTGRESQL);
-        other.update("insert into contract values (?, '{\"freeKm\": 1}', 0)", account);
-        Code extend = () -> other.update("update contract set terms = jsonb_build_object('freeKm', (terms -> 'freeKm')::int + 1) "
-                + "where id = ?", account);
-        Consumer<Code> inMethod = work -> new UnseenWriteChecks(s, s).runApart(PROPAGATION_REQUIRED, work);
-        join(() -> inMethod.accept(() -> add(entities.find(Contract.class, account).terms.freeKm)));
-        join(() -> {
-            inMethod.accept(write);
-            entities.find(Contract.class, account);
-            extend.run();
-        });
-        assertRefused("outside any @Transactional", () -> join(() -> {
-            inMethod.accept(write);
-            entities.find(Contract.class, account).terms.freeKm = 9;
-        }));
-        s.run(true, () -> {
-            steps.run(store(write), 0);
-            entities.find(Contract.class, account).used++;
-        });
-        assertRefused("the field terms", () -> s.run(true, () -> {
-            Contract contract = entities.find(Contract.class, account);
-            steps.run(store(() -> List.of(write, extend).forEach(Shop::run)), store(() -> add(-1)));
-            contract.used++;
-        }));
-        assertEquals("3 1", other.queryForObject("select terms ->> 'freeKm' || ' ' || used from contract where id = ?",
-                String.class, account));
-    }
-
-    @Test
-    void aReturnedEntityThatLosesAChangeIsReported() {
-        JdbcTemplate other = Service.connect(POSTGRESQL);
-        other.update("insert into contract values (?, '{\"freeKm\": 1}', 0)", account);
-        assertWarns(s, "Contract.terms", () -> s.run(true, () -> steps.findContract(store(write), account).terms.freeKm++));
-        assertWarns(s, "Contract.terms", () -> s.run(true, () -> steps.findTerms(store(write), account).freeKm++));
-        assertWarns(s, null, () -> s.run(true, () -> steps.findTerms(store(write), account)));
-        for (int use : List.of(0, 1)) {
-            assertWarns(s, use == 0 ? null : "Contract.used", () -> s.run(true, () -> {
-                Contract contract = steps.findContract(store(write), account);
-                other.update("update contract set used = used + ? where id = ?", use, account);
-                contract.terms.freeKm++;
-                entities.merge(contract);
-            }));
-        }
-    }
-
-    @Test
-    void aStepThatFailsAfterARequestIsReported() throws Exception {
-        try (Service alone = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "shop.scripts=true",
-                "assent.propagation.services=", "assent.propagation.required=")) {
-            Code request = () -> alone.call(alone, () -> add(1));
-            Consumer<Code> run = work -> alone.run(true, () -> alone.context.getBean(Scripts.class).run(store(work), 0));
-            assertWarns(alone, null, () -> run.accept(request));
-            assertWarns(alone, "and then failed", () -> assertRefused("declined", () -> run.accept(() -> {
-                request.run();
-                Integer.parseInt("declined");
-            })));
-        }
-        assertEquals(4, readBalance(POSTGRESQL, account));
-    }
-
-    /** PostgreSQL refuses a lock on it. */
-    @Test
-    void aStepUpdatesAView() {
-        s.run(true, () -> steps.run(store(() -> entities.find(Total.class, account).balance += 5), 0));
-        assertEquals(5, readBalance(POSTGRESQL, account));
-    }
-
-    @Test
     void aSkippedEffectKeepsUnchangedEntitiesManaged() throws Exception {
         JdbcTemplate other = Service.connect(POSTGRESQL);
         other.update("insert into contract values (?, '{\"freeKm\": 1}', 0)", account);
@@ -684,131 +500,6 @@ class LibraryTest {
             TransactionSynchronizationManager.unbindResource(unit);
         }
         assertEquals(2, other.queryForObject("select used from contract where id = ?", Integer.class, account));
-    }
-
-    @Test
-    void aCallbackHasTheLocaleOfItsStep() throws Exception {
-        List<String> seen = new CopyOnWriteArrayList<>();
-        Code note = () -> {
-            seen.add(LocaleContextHolder.getLocale() + " " + LocaleContextHolder.getTimeZone().getID());
-            write.run();
-        };
-        LocaleContextHolder.setLocale(Locale.GERMANY);
-        LocaleContextHolder.setTimeZone(TimeZone.getTimeZone("Asia/Tokyo"));
-        try {
-            Service.awaitEnd(s.run(false, () -> steps.run(store(note), store(note))));
-        } finally {
-            LocaleContextHolder.resetLocaleContext();
-        }
-        assertEquals(List.of("de_DE Asia/Tokyo", "de_DE Asia/Tokyo"), seen);
-    }
-
-    @Test
-    void aCallbackThatReadsItsRequestIsReported() {
-        for (boolean reads : List.of(false, true)) {
-            int undo = store(() -> {
-                var request = ((ServletRequestAttributes) RequestContextHolder.getRequestAttributes()).getRequest();
-                assertEquals(reads ? null : "POST", reads ? request.getHeader("Tenant") : request.getMethod());
-                add(-1);
-            });
-            assertWarns(s, reads ? "reads the HTTP request" : null,
-                    () -> Service.awaitEnd(s.run(false, () -> steps.run(store(write), undo))));
-        }
-    }
-
-    @Test
-    void aStepThatMarksItsCallerFails() throws Exception {
-        List<String> xids = new CopyOnWriteArrayList<>();
-        s.stock.runWithin(() -> {
-            xids.add(s.jta.getTransactionKey());
-            steps.run(store(() -> {
-                add(1);
-                TransactionAspectSupport.currentTransactionStatus().setRollbackOnly();
-            }), store(() -> add(-10)));
-        });
-        Service.awaitEnd(xids.get(0));
-        assertEquals(0, readBalance(POSTGRESQL, account));
-    }
-
-    @Test
-    void theLogSaysThatARepetitionSkipsAFailedAfterCommitCallback() throws Exception {
-        int undo = store(() -> {
-            add(-1);
-            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-                @Override
-                public void afterCommit() {
-                    throw new ArithmeticException();
-                }
-            });
-        });
-        List<String> errors = new CopyOnWriteArrayList<>();
-        Logger log = Logger.getLogger("assent.spring");
-        Level level = log.getLevel();
-        log.setLevel(Level.SEVERE);
-        log.setFilter(entry -> !errors.add(Service.describe(entry.getThrown())));
-        try {
-            Service.awaitEnd(s.run(false, () -> steps.run(store(write), undo)));
-        } finally {
-            log.setFilter(null);
-            log.setLevel(level);
-        }
-        assertTrue(errors.toString().contains("the repetition skips"), errors.toString());
-        assertEquals(0, readBalance(POSTGRESQL, account));
-    }
-
-    @Test
-    void aRollbackNamesTheErrorOfACompensationThatItHasAwaitedInVain() throws Exception {
-        CompletableFuture<String> returned = new CompletableFuture<>();
-        int undo = store(() -> add(returned.isDone() ? -1 : Integer.parseInt("not yet")));
-        List<String> warnings = StepsTest.collectWarnings("assent.jta", "Transaction {1} was rolled back",
-                () -> returned.complete(s.run(false, () -> steps.run(store(write), undo))));
-        Service.awaitEnd(returned.get());
-        assertTrue(warnings.toString().contains("not yet\""), warnings.toString());
-    }
-
-    @Test
-    void aCompensationMayUndoWhatATriggerOfItsStepHasWritten() {
-        Service.connect(POSTGRESQL).batchUpdate("create table deposit (id int)",
-                "create function book_deposit() returns trigger language plpgsql as "
-                        + "'begin update account set balance = balance + 1 where id = new.id; return new; end'",
-                "create trigger book_deposit after insert on deposit for each row execute function book_deposit()");
-        StepTester tester = s.context.getBean(StepTester.class);
-        tester.rollBack(() -> steps.run(store(() -> s.jdbc().update("insert into deposit values (?)", account)),
-                store(() -> add(-1))));
-        assertEquals(0, readBalance(POSTGRESQL, account));
-    }
-
-    @Test
-    void aStepThatChangesACollectionOfItsCallerIsReported() {
-        Service.connect(POSTGRESQL).update("insert into offer values (?, 5, 'EUR', 0)", account);
-        Code tag = () -> s.jdbc().update("insert into offer_tag values (?, 'new')", account);
-        for (boolean loads : List.of(false, true)) {
-            assertWarns(s, loads ? "Offer.tags" : null, () -> s.run(true, () -> {
-                List<String> tags = entities.find(Offer.class, account).tags;
-                assertTrue(!loads || !tags.isEmpty());
-                steps.run(store(tag), 0);
-            }));
-        }
-    }
-
-    @Test
-    void aStepThatChangesAnEntityOfItsCallerWithAQueryIsReported() {
-        Service.connect(POSTGRESQL).update("insert into offer values (?, 5, 'EUR', 0)", account);
-        String insertOther = "insert into offer values (-?, 5, 'EUR', 0) on conflict do nothing";
-        Code query = () -> s.jdbc().update("update offer set views = views + 1 where id = ?", account);
-        Code insertion = () -> s.jdbc().update("insert into offer select min(id) - 100000, 5, 'EUR', 0 from offer");
-        Code otherEntity = () -> entities.find(Offer.class, -account).views++;
-        Service.connect(POSTGRESQL).update(insertOther, account);
-        Code deletion = () -> {
-            s.jdbc().update(insertOther, account);
-            entities.remove(entities.find(Offer.class, -account));
-        };
-        for (Code change : List.of(query, insertion, otherEntity, deletion)) {
-            assertWarns(s, change == query ? "Offer with a query" : null, () -> s.run(true, () -> {
-                entities.find(Offer.class, account);
-                steps.run(store(change), 0);
-            }));
-        }
     }
 
     @Test
@@ -874,76 +565,10 @@ class LibraryTest {
     }
 
     @Test
-    void aSetKeepsItsOrder() throws Exception {
-        List<String> names = List.of("f", "a", "c");
-        Service.awaitEnd(s.run(false, () -> steps.split(store(write), new LinkedHashSet<>(names))));
-        assertEquals(names, UNSPLIT);
-    }
-
-    @Test
-    void lostDefaultsAndIdentitiesAreReported() {
-        Properties tariff = new Properties();
-        tariff.setProperty("tax", "5");
-        Quote quote = new Quote();
-        assertEquals(List.of(0, 2), Stream.of(true, false).map(isPlain -> StepsTest.collectWarnings("assent.spring",
-                "This may be", () -> s.run(true, () -> steps.rate(store(write), isPlain ? tariff : new Properties(tariff),
-                        List.of(quote, isPlain ? new Quote() : quote)))).size()).toList());
-    }
-
-    @Test
-    void aLostTransientValueIsReported() {
-        for (int fee = 0; fee < 2; fee++) {
-            Quote price = new Quote();
-            price.fee = fee;
-            price.hash = 7;
-            price.vouchers = Collections.nCopies(fee, "spring");
-            assertEquals(2 * fee, StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.charge(store(write), price))).size());
-        }
-    }
-
-    @Test
     void aGetToAnotherNameOfAListedServiceIsReported() {
         String url = s.url.replace("127.0.0.1", "localhost") + "/missing";
         assertEquals(1, StepsTest.collectWarnings("assent.spring", "A request to {0} takes no part",
                 () -> s.run(true, () -> s.context.getBean(RestTemplate.class).getForEntity(url, String.class))).size());
-    }
-
-    @Test
-    void theLostOrderOrFieldOfACollectionIsReported() {
-        for (int rebate = 0; rebate < 2; rebate++) {
-            Basket basket = new Basket();
-            basket.rebate = rebate;
-            HashMap<String, Integer> lots = new LinkedHashMap<>();
-            (rebate == 0 ? List.of("a", "b") : List.of("b", "a")).forEach(lot -> lots.put(lot, 1));
-            assertEquals(2 * rebate, StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.takeLots(store(write), lots, basket))).size());
-        }
-    }
-
-    @Test
-    void aRowWhoseKeysHaveNoCaseIsReported() {
-        for (Map<String, String> row : List.of(new HashMap<String, String>(), new LinkedCaseInsensitiveMap<String>())) {
-            row.put("fee", "1");
-            assertEquals(row instanceof LinkedCaseInsensitiveMap, StepsTest.collectWarnings("assent.spring", "This may be", () ->
-                    s.run(true, () -> steps.passRow(store(write), Collections.unmodifiableMap(row)))).toString()
-                    .contains("ignores the case"));
-        }
-    }
-
-    @Test
-    @SuppressWarnings("serial")
-    void theLostLookupOfAMapIsReported() {
-        Map<String, String> withDefault = new HashMap<>() {
-            @Override
-            public String get(Object key) {
-                return getOrDefault(key, "0");
-            }
-        };
-        for (Map<String, String> row : List.of(new HashMap<String, String>() { }, withDefault)) {
-            assertEquals(row == withDefault, StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.passRow(store(write), row))).toString().contains("own lookups"));
-        }
     }
 
     @Test
@@ -952,88 +577,6 @@ class LibraryTest {
             assertEquals(undo.isEmpty(), StepsTest.collectWarnings("assent.client", "This may be", () ->
                     CLIENT.saga("empty").step(Step.of("grant", "", 30).compensate(undo))).toString().contains("empty URLs"));
         }
-    }
-
-    @Test
-    void aLostAccessOrderIsReported() {
-        for (boolean followsAccesses : List.of(false, true)) {
-            Map<String, Long> lots = new LinkedHashMap<>(2, 1, followsAccesses);
-            lots.putAll(Map.of("a", 1L, "b", 2L));
-            assertEquals(followsAccesses ? 1 : 0, StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.pick(store(write), lots))).size());
-        }
-    }
-
-    @Test
-    void aLostByteOrderIsReported() {
-        for (ByteOrder order : List.of(ByteOrder.BIG_ENDIAN, ByteOrder.LITTLE_ENDIAN)) {
-            assertEquals(order == ByteOrder.BIG_ENDIAN ? 0 : 1, StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.swipe(store(write), ByteBuffer.allocate(2).order(order)))).size());
-        }
-    }
-
-    @Test
-    void aLostTimeZoneIsReported() {
-        for (String zone : List.of("Z", "-05:00")) {
-            XMLGregorianCalendar time =
-                    DatatypeFactory.newDefaultInstance().newXMLGregorianCalendar("2025-09-30T21:30:00" + zone);
-            assertEquals(zone.equals("Z") ? 0 : 1, StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.weigh(store(write), time, new double[] {0}))).size());
-        }
-    }
-
-    @Test
-    void aLostSignOrCapacityIsReported() {
-        XMLGregorianCalendar time = DatatypeFactory.newDefaultInstance().newXMLGregorianCalendar("2025-09-30T21:30:00Z");
-        assertTrue(StepsTest.collectWarnings("assent.spring", "This may be", () -> s.run(true,
-                () -> steps.weigh(store(write), time, new double[] {-0.0}))).toString().contains("the sign of -0.0"));
-        for (int capacity : List.of(Integer.MAX_VALUE, 6)) {
-            assertEquals(capacity == 6 ? 1 : 0, StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.pack(store(write), new LinkedBlockingQueue<>(capacity)))).size());
-        }
-    }
-
-    /** As the key of a map, JSON keeps only its name. */
-    public static final class Tool {
-        private final String name;
-        private long rate;
-
-        public Tool(String name) {
-            this.name = name;
-        }
-
-        @Override
-        public String toString() {
-            return name;
-        }
-
-        @Override
-        public boolean equals(Object other) {
-            return other instanceof Tool tool && tool.name.equals(name);
-        }
-
-        @Override
-        public int hashCode() {
-            return name.hashCode();
-        }
-    }
-
-    @Test
-    void theLostFieldOfAKeyIsReported() {
-        Tool saw = new Tool("saw");
-        for (; saw.rate < 2; saw.rate++) {
-            assertEquals(saw.rate, StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.rent(account, store(write), Map.of(saw, 1)))).size());
-        }
-    }
-
-    @Test
-    void aCompensationGetsTheResultAsAListenerHasLeftIt() throws Exception {
-        Service.awaitEnd(s.run(false, () -> steps.rent(account, store(() -> s.context.publishEvent(new Shop.BeforeCommit(() -> {
-            write.run();
-            FEE.get()[0] = 5;
-        }))), Map.of())));
-        assertEquals(List.of(5L), Shop.listEvents(account));
     }
 
     @ParameterizedTest
@@ -1084,20 +627,6 @@ class LibraryTest {
                     .contains("globalRollbackOnParticipationFailure"));
         } finally {
             manager.setGlobalRollbackOnParticipationFailure(true);
-        }
-    }
-
-    @Test
-    void aStringBuilderIsComparedByItsText() {
-        assertTrue(Comparison.isSame(new StringBuilder("a"), new StringBuilder("a")));
-        assertFalse(Comparison.isSame(new StringBuilder("a"), new StringBuilder("b")));
-    }
-
-    @Test
-    void aLostComparatorIsReported() {
-        for (Comparator<String> order : Arrays.asList(null, String.CASE_INSENSITIVE_ORDER)) {
-            assertEquals(order == null ? 0 : 1, StepsTest.collectWarnings("assent.spring", "This may be", () ->
-                    s.run(true, () -> steps.sort(store(write), new TreeSet<>(order)))).size());
         }
     }
 
