@@ -34,8 +34,9 @@ abstract class OutboxFixture {
 
     private final HttpServer receiver = assertDoesNotThrow(() -> HttpServer.create(new InetSocketAddress("127.0.0.1", 0), 0));
     final List<String> received = new CopyOnWriteArrayList<>();
-    final String url = "http://127.0.0.1:" + receiver.getAddress().getPort();
     final String key = UUID.randomUUID().toString();
+    /** The undelivered messages of an earlier test may have the same port. */
+    final String url = "http://127.0.0.1:" + receiver.getAddress().getPort() + "/" + key;
 
     static class OwnPool extends StarterTest.Bare {
         @Bean
@@ -67,7 +68,7 @@ abstract class OutboxFixture {
     }
 
     OutboxFixture() {
-        receiver.createContext("/", exchange -> {
+        receiver.createContext("/" + key, exchange -> {
             try (exchange) {
                 received.add(new String(exchange.getRequestBody().readAllBytes(), StandardCharsets.UTF_8));
                 exchange.sendResponseHeaders(200, -1);
