@@ -3,8 +3,10 @@ package assent.steps;
 import static assent.steps.Shop.store;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import assent.client.Guard;
 import assent.spring.steps.Comparison;
 import assent.steps.LibraryTest.Basket;
 import assent.steps.LibraryTest.Quote;
@@ -24,11 +26,21 @@ import java.util.concurrent.LinkedBlockingQueue;
 import java.util.stream.Stream;
 import javax.xml.datatype.DatatypeFactory;
 import javax.xml.datatype.XMLGregorianCalendar;
+import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.springframework.util.LinkedCaseInsensitiveMap;
 
 /** What the arguments and results of a step lose in JSON. {@link LibraryTest} runs these on its service. */
 abstract class StepArgumentChecks extends LibraryFixture {
+    /** After an earlier test's message, the thread's writes would seem to be its listener's. A failed delivery ends that. */
+    @BeforeEach
+    void endListener() {
+        assertThrows(ArithmeticException.class, () -> Guard.unsigned(s.jdbc().getDataSource()).consumeMessage("arguments",
+                name -> "failing", (connection, call) -> {
+                    throw new ArithmeticException();
+                }));
+    }
+
     @Test
     void aSetKeepsItsOrder() throws Exception {
         List<String> names = List.of("f", "a", "c");
@@ -53,8 +65,9 @@ abstract class StepArgumentChecks extends LibraryFixture {
             price.fee = fee;
             price.hash = 7;
             price.vouchers = Collections.nCopies(fee, "spring");
-            assertEquals(2 * fee, StepsTest.collectWarnings("assent.spring", "This may be",
-                    () -> s.run(true, () -> steps.charge(store(write), price))).size());
+            List<String> warnings = StepsTest.collectWarnings("assent.spring", "This may be",
+                    () -> s.run(true, () -> steps.charge(store(write), price)));
+            assertEquals(2 * fee, warnings.size(), warnings.toString());
         }
     }
 
