@@ -6,7 +6,7 @@ import functools
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from ._scope import REMEDY, Scope, current, install_framework_hooks, warn_once, warn_or_refuse
+from ._scope import REMEDY, Scope, current, enter_scope, install_framework_hooks, warn_once, warn_or_refuse
 
 if TYPE_CHECKING:
     from ._overwrites import RowKey
@@ -150,12 +150,11 @@ def watch_call(scope: HandlerScope | None) -> Iterator[None]:
     if scope is None:
         yield
         return
-    previous, was_open, scope.is_open = current.get(), scope.is_open, True
-    current.set(scope)
+    was_open, scope.is_open = scope.is_open, True
     try:
-        yield
+        with enter_scope(scope):
+            yield
     finally:
-        current.set(previous)
         if was_open:
             scope._run_callbacks()
         else:

@@ -1,11 +1,13 @@
 """Requests to other services whose work commits or rolls back with the caller's transaction."""
 
+import contextlib
+import functools
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
 from typing import Any, TypeVar
 
 import httpx
 
-from ._blocking import run
+from ._blocking import call_application, resolve, run
 from ._methods import replace_method
 from ._outgoing import Message, ServiceCall, Services, check_unjoined, decode_body
 from ._propagation import Key
@@ -52,38 +54,24 @@ def intercept(client: C, services: Sequence[str] | str | None = None, *, key: Ke
     services  the URLs below which services join; by default the client's `base_url`.  Other hosts get no header.
     key       the secret that the services share; by default ASSENT_PROPAGATION_KEY
     """
-    listed = Services(client, services or [client.base_url], key)
+    listed, is_async = Services(client, services or [client.base_url], key), isinstance(client, httpx.AsyncClient)
 
     def wrap(forward: Any, begin: Callable[[Message], Coroutine[Any, Any, ServiceCall | None]]) -> Any:
-        def send(request: httpx.Request, **options: Any) -> Any:
-            if (call := run(begin(_describe(request)))) is None:
-                check_unjoined((response := forward(request, **options)).headers)
-                return response
-            with call:
-                response = forward(request, **options)
-                error = run(call.check(response.status_code, response.headers))
+        async def send_request(request: httpx.Request, **options: Any) -> Any:
+            call, send = await begin(_describe(request)), functools.partial(forward, request, **options)
+            with call or contextlib.nullcontext():
+                response = await resolve(call_application(send))
+                error = call and await call.check(response.status_code, response.headers)
             if error:
-                response.close()
+                await resolve(response.aclose() if is_async else response.close())
                 raise error
-            if options.get("stream"):
+            if call is None:
+                check_unjoined(response.headers)
+            elif options.get("stream"):
                 response.stream = _WatchedStream(call, response.stream)
             return response
 
-        async def send_async(request: httpx.Request, **options: Any) -> Any:
-            if (call := await begin(_describe(request))) is None:
-                check_unjoined((response := await forward(request, **options)).headers)
-                return response
-            with call:
-                response = await forward(request, **options)
-                error = await call.check(response.status_code, response.headers)
-            if error:
-                await response.aclose()
-                raise error
-            if options.get("stream"):
-                response.stream = _WatchedStream(call, response.stream)
-            return response
-
-        return send_async if isinstance(client, httpx.AsyncClient) else send
+        return send_request if is_async else lambda request, **options: run(send_request(request, **options))
 
     for name, begin in ("send", listed.begin_call), (_SEND_ONE, listed.continue_call):
         vars(client)[name] = wrap(getattr(client, name), begin)
