@@ -59,8 +59,8 @@ final class Recovery {
             if (waits || status.equals("PREPARING")) {
                 schedulePoll(xid, branch, Math.min(pauseMs * 3 / 2, PAUSE_MS_MAX), orderWaitMs - (waits ? pauseMs : 0));
             } else if (branch.lease == null) {
-                branch.resource.connector().connect(xa -> {
-                    if (finish(new Branch(branch.resource, true, branch.id, xa, null))) {
+                branch.resource.connector().connect(xa -> { // a round may have been faster
+                    if (BranchId.list(xa).contains(branch.id) && finish(new Branch(branch.resource, true, branch.id, xa, null))) {
                         report(xid, branch.id.bqual());
                     }
                 });
@@ -149,7 +149,7 @@ final class Recovery {
         if (!decision.equals("COMMIT") && !decision.equals("ROLLBACK")) {
             return false;
         }
-        boolean isRepeated = branch.error() != null;
+        boolean isRepeated = branch.error() != null && branch.errorCode() != XAException.XAER_NOTA;
         Ending ending = branch.finish(decision.equals("COMMIT"));
         if (decision.equals("COMMIT") && ending == Ending.PENDING && branch.hasFailedForGood(isRepeated)) {
             ending = Ending.UNVERIFIED;
