@@ -475,3 +475,21 @@ def test_the_library_leaves_the_snapshot_to_the_first_read(request, assent_clien
             step = assent.Steps(engine, url=url, key=KEY).saga_step(compensate=lambda _: None)(read_after_other_commit)
             step() if way == "step" else http.post("/")
     assert seen == [2]
+
+
+@pytest.mark.parametrize("way", ["given connection", "use"])
+def test_the_catalog_of_mysql_is_that_of_the_blocks_database(mysql, monkeypatch, way):
+    monkeypatch.setattr(_unseen_writes, "views", {})
+    mysql.run("create or replace view rich as select * from account")
+    account = secrets.token_hex(8)
+    given = {"creator": functools.cache(lambda: mysql.connect()), "poolclass": sqlalchemy.StaticPool} if way != "use" else {}
+    engine = sqlalchemy.create_engine(mysql.url.removesuffix("bank"), **given)
+    with engine.connect() as connection:
+        connection.exec_driver_sql("use bank")
+        connection.commit()
+        with orm.Session(connection) as session, UNSIGNED.enter(session, make_request("try", account)):
+            session.add(stacks.Account(id=account, balance=1))
+    engine.dispose()
+    mysql.run("drop view rich")
+    assert mysql.balance(account) == 1
+    assert ["rich" in names for _, names in _unseen_writes.views.values()] == [True]

@@ -1,7 +1,9 @@
 """A worker that the first order starts keeps that order's transaction for the jobs of later ones."""
 import asyncio
+import concurrent.futures
 import contextlib
 import contextvars
+import dataclasses
 import queue
 import threading
 
@@ -75,6 +77,34 @@ def test_a_thread_that_serves_the_orders_of_a_queue_is_reported(shop, client, ca
             jobs.put(False)
             worker.join()
     jobs.put(False)
+
+
+@for_kinds(["fastapi-psycopg-postgresql"])
+def test_a_thread_that_runs_each_job_in_its_context_is_not_reported(shop, client, caplog):
+    def work():
+        while job := jobs.get():
+            job.run(shop.saga, 1, account=shop.account)
+            done.set()
+
+    jobs, done = queue.Queue(), threading.Event()
+    threading.Thread(target=contextvars.copy_context().run, args=[work], daemon=True).start()
+    with stacks.expect_report("", OUTLIVES, caplog), client.transaction():
+        jobs.put(contextvars.copy_context())
+        assert done.wait(120)
+    jobs.put(None)
+
+
+@for_kinds(["fastapi-psycopg-postgresql"])
+def test_a_job_of_a_pool_raises_its_frozen_exception(client):
+    @dataclasses.dataclass(frozen=True)
+    class Declined(Exception):
+        code: int
+
+    def decline():
+        raise Declined(1)
+
+    with client.transaction(), concurrent.futures.ThreadPoolExecutor(1) as pool:
+        assert type(pool.submit(decline).exception()) is Declined
 
 
 @for_kinds(["fastapi-psycopg-postgresql", "fastapi-asyncpg-postgresql"])

@@ -119,7 +119,7 @@ async def run_global(
 
                 watch_enclosing_atomics()
         callers, tx._callers = tx._callers.copy() - {get_caller()}, set()
-        if not tx._unvoted and any(map(is_worker, callers)):  # a call in progress gets its own error
+        if not tx._unvoted and any(is_worker(one, tx) for one in callers):  # a call in progress gets its own error
             warn_once(WORKER)
         if outer is not None and tx._escape:
             outer._record_escape(tx._escape)

@@ -12,7 +12,7 @@ from typing import Any
 
 from ._blocking import is_in_event_loop
 from ._methods import replace_method
-from ._scope import check_abandoned
+from ._scope import check_abandoned, current
 
 WORKER = (
     "a task or thread that has called a step or service in a transaction is still running after its end.  If it is a "
@@ -49,8 +49,9 @@ def get_caller() -> object:
     return (is_in_event_loop() and asyncio.current_task()) or threading.current_thread()
 
 
-def is_worker(caller: object) -> bool:
-    """Whether it still has its context.  Unlike these, a pool's thread has one for each job."""
+def is_worker(caller: object, tx: object) -> bool:
+    """Whether it keeps the context of `tx`.  Unlike these, a pool's thread has one for each job."""
     if isinstance(caller, asyncio.Task):  # a middleware of Starlette gets the response before its handler's task ends
         return not caller.done() and not caller.get_name().startswith("starlette.")
-    return isinstance(getattr(getattr(caller, "_target", None), "__self__", None), contextvars.Context)
+    context = getattr(getattr(caller, "_target", None), "__self__", None)
+    return isinstance(context, contextvars.Context) and getattr(context.get(current), "tx", None) is tx

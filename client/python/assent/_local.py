@@ -400,6 +400,10 @@ class Local:
         """A number that grows when the transaction writes.  It is constant without a framework."""
         return 0
 
+    def can_connect(self) -> bool:
+        """Whether `run_aside()` is sure to get another connection than this one."""
+        return self.has_framework
+
     async def run_aside(self, function: Callable[[Any], None]) -> None:
         """Call `function` with a new DB-API connection to the same database.  It needs a framework."""
         raise NotImplementedError

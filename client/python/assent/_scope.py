@@ -493,14 +493,21 @@ def get_transaction() -> "BaseTransaction | None":
     return None if scope is None else scope.tx
 
 
-@contextlib.contextmanager
-def enter_scope(scope: Scope | None) -> Iterator[None]:
-    previous = current.get()
-    current.set(scope)
-    try:
-        yield
-    finally:
-        current.set(previous)
+class EnteredScope:
+    """Not a generator, because contextlib cannot pass a frozen exception through one."""
+
+    def __init__(self, scope: Scope | None) -> None:
+        self._scope = scope
+
+    def __enter__(self) -> None:
+        self._previous = current.get()
+        current.set(self._scope)
+
+    def __exit__(self, *exception: object) -> None:
+        current.set(self._previous)
+
+
+enter_scope = EnteredScope
 
 
 @contextlib.contextmanager

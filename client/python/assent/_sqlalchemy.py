@@ -9,7 +9,7 @@ import weakref
 from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
 
-from sqlalchemy import Connection, RootTransaction, event, exc, util
+from sqlalchemy import Connection, RootTransaction, StaticPool, event, exc, util
 from sqlalchemy.orm import Session, SessionTransaction
 
 from ._blocking import is_blocking, run, shield
@@ -165,6 +165,9 @@ class ConnectionLocal(Local):
 
     async def count_writes(self) -> int:
         return (await self._call(create_server(self._connection).count)).writes
+
+    def can_connect(self) -> bool:
+        return not isinstance(self._connection.engine.pool, StaticPool)
 
     async def run_aside(self, function: Callable[[Any], None]) -> None:
         def connect_and_call() -> None:

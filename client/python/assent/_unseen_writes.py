@@ -175,9 +175,15 @@ async def read_catalog(local: "Local", sql: str, value: str) -> Sequence[Sequenc
     """On MySQL it would take the snapshot, which then hides the work of the previous holder of a later lock."""
     database, rows = local.database, list[Sequence[Any]]()
     sql = sql.format("<> ?" if database.HAS_SETTINGS else "in (database(), ?)")
-    if local.has_framework and not database.HAS_SETTINGS and "MariaDB" not in database.connection.get_server_info():
+    if local.can_connect() and not database.HAS_SETTINGS and "MariaDB" not in database.connection.get_server_info():
+        name = (await database.fetch("select database()"))[0][0]  # the application may have sent USE
+
+        def read(other: Any) -> None:
+            query(other, f"use `{name.replace('`', '``')}`")
+            rows.extend(query(other, sql.replace("?", f"'{value}'")))
+
         with contextlib.suppress(Exception), enter_scope(Scope()):  # the server may have no connection left
-            await local.run_aside(lambda other: rows.extend(query(other, sql.replace("?", f"'{value}'"))))
+            await local.run_aside(read)
             return rows
     return await database.fetch(sql, value)
 
