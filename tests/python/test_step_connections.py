@@ -23,7 +23,7 @@ from test_steps import MAIN, expect_loss, finish, for_kinds
 
 import assent
 import assent.fastapi
-from assent import _lock_waits
+from assent import _database, _lock_waits
 
 client, shop = test_steps.client, test_steps.shop
 
@@ -40,6 +40,47 @@ def test_a_step_is_not_part_of_the_callers_branch(shop, client, resources):
         raise KeyError
     shop.check(tx, "ROLLED_BACK", 100)
     assert shop.server.balance(other) == 0
+
+
+@pytest.mark.parametrize("shop", ["wsgi-mysqlclient-mysql", "asgi-mysqlclient-mariadb"], indirect=True)
+@pytest.mark.parametrize("is_visible", [True, False])
+def test_a_step_that_waits_for_its_caller_at_mysql_names_the_cause(shop, client, monkeypatch, is_visible):
+    if not is_visible:  # as without the privileges
+        monkeypatch.setattr(_lock_waits.MySqlWaiter, "is_held_by", lambda *_, **__: False)
+    seconds, cause = (20, "a step waits for a lock that its caller holds") if is_visible else (1, "probably holds")
+    shop.inside["tcc"] = lambda _: (connections["steps"].cursor().execute(f"set innodb_lock_wait_timeout = {seconds}"),
+                                    finish(shop.add(None, 1)))
+    shop.inside["saga"] = lambda _: shop.tcc(0, account=shop.account)
+    with pytest.raises(django.db.OperationalError, match=cause), client.transaction(timeout_ms=600_000) as tx:
+        shop.saga(10, account=shop.account)
+    shop.check(tx, "ROLLED_BACK", 100)
+
+
+@for_kinds(["wsgi-mysqlclient-mysql"])
+def test_a_session_of_another_server_is_not_taken_for_the_caller(shop, client, mariadb, resources, monkeypatch):
+    """Both databases have the same name, and the caller's session may have the number of the lock's holder."""
+    started = []
+    monkeypatch.setattr(_lock_waits.StepWatch, "start", lambda watch: started.append(watch) or contextlib.nullcontext())
+    monkeypatch.setattr(_database.Database, "get_name", lambda _: "bank")
+    with contextlib.closing(mariadb.connect()) as connection, client.transaction() as tx:
+        tx.join("mariadb", connection)
+        shop.saga(10, account=shop.account)
+    shop.check(tx, "COMMITTED", 110)
+    assert not started
+
+
+@for_kinds(["wsgi-mysqlclient-mysql"])
+def test_a_step_may_wait_for_another_transaction_at_mysql(shop, client, monkeypatch):
+    polls, original = threading.Semaphore(0), _lock_waits.Watch._end_wait
+    monkeypatch.setattr(_lock_waits.Watch, "_end_wait", lambda *arguments: (original(*arguments), polls.release()))
+    shop.server.run("insert into account values (%s, 0)", [other := shop.account + "+"])
+    shop.inside["saga"] = lambda _: shop.tcc(10, account=shop.account)
+    with contextlib.closing(shop.server.connect()) as holder, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        servers.execute(holder, f"update account set balance = balance + 1 where id = '{shop.account}'")
+        pool.submit(lambda: ([polls.acquire(timeout=120) for _ in range(2)], holder.commit()))
+        with client.transaction(timeout_ms=600_000) as tx:
+            shop.saga(1, account=other)
+    shop.check(tx, "COMMITTED", 112)
 
 
 @for_kinds(["wsgi-psycopg-postgresql", "asgi-mysqlclient-mariadb"])

@@ -149,6 +149,10 @@ class Database:
         )
         return name.decode() if isinstance(name := next(filter(None, names), ""), bytes) else name
 
+    def get_address(self) -> object:
+        """Of the server, if different ones are likely to give their sessions the same numbers.  Nothing is sent."""
+        return None
+
     def get_session(self) -> int:
         """The server's number for it, or 0.  Nothing is sent, so a pooler's number may stand in its place."""
         with contextlib.suppress(Exception):  # the connection is closed

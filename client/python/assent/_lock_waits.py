@@ -23,6 +23,7 @@ from ._database import Database
 from ._foreign import query, read_error_code
 from ._local import Local
 from ._postgresql import PostgreSql
+from ._savepoints import UNUSABLE_TABLE
 from ._scope import Scope, current, log, outside
 from ._transport import Transport, quote
 
@@ -45,6 +46,11 @@ HELD_FOR_STEP = (
     "deadlock: a step waits for a lock that its caller holds; a step runs in its own database transaction, so its "
     "caller must not lock or change the same rows"
 )
+TIMED_OUT = (
+    "the step has waited for a lock that its caller probably holds; a step runs in its own database transaction, so "
+    "its caller must not lock or change the same rows"
+)
+ER_LOCK_WAIT_TIMEOUT = 1205
 BLOCKED_LOOP = (
     "deadlock: a synchronous session waits for a lock at {} in an async handler, and so stops the request that holds "
     "the lock; declare the handler with def, or use an AsyncSession"
@@ -96,6 +102,12 @@ class MySqlWaiter:
         join information_schema.innodb_trx holder on holder.trx_id = blocking_trx_id
         where waiter.trx_mysql_thread_id = {}
     """
+    MYSQL_HOLDERS = """
+        select holder.trx_mysql_thread_id from performance_schema.data_lock_waits
+        join information_schema.innodb_trx waiter on waiter.trx_id = requesting_engine_transaction_id
+        join information_schema.innodb_trx holder on holder.trx_id = blocking_engine_transaction_id
+        where waiter.trx_mysql_thread_id = {}
+    """
     # No privilege is needed for these, but they do not prove that this statement is the one that waits.
     SLOW = "select 0, 0 from information_schema.processlist where id = {} and command = 'Query' and time >= {}"
     WAITS = "show global status like 'Innodb_row_lock_current_waits'"
@@ -134,7 +146,13 @@ class MySqlWaiter:
 
     def is_held_by(self, connection: Any, sessions: set[int]) -> bool:
         """Only if the server says so, because the statement may as well be waiting for another transaction."""
-        return bool(sessions.intersection(self._list_holders(connection).values()))
+        for sql in self.HOLDERS, self.MYSQL_HOLDERS:
+            try:
+                return any(row[-1] in sessions for row in query(connection, sql.format(self.session)))
+            except Exception as error:
+                if read_error_code(error) not in (*self.UNAVAILABLE, *UNUSABLE_TABLE):
+                    raise
+        return False
 
     def cancel(self, connection: Any) -> None:
         query(connection, f"kill query {self.session}")
@@ -208,10 +226,20 @@ class StepWatch(Watch):
             await self._check_holders(HELD_FOR_STEP, local, waiter, self._holders)
 
 
+def explain_timeout(kind: object, error: BaseException | None, traceback: object) -> None:
+    """The account may not see who holds a lock.  SQLAlchemy wraps the driver's error."""
+    if error is not None and ER_LOCK_WAIT_TIMEOUT in map(read_error_code, (error, error.__cause__ or error)):
+        with contextlib.suppress(AttributeError):  # the exception is frozen
+            error.add_note(TIMED_OUT)
+
+
 async def watch_step(stack: contextlib.AsyncExitStack, scope: Scope, local: Local, outer: list[Database]) -> None:
     """Until `stack` ends.  `outer` has the connections whose transactions end only after the step."""
     own = local.database
     holders = [one for one in outer if one.KINDS == own.KINDS and one.get_name() == own.get_name()]
+    if holders and "mysql" in own.KINDS:
+        stack.push(explain_timeout)
+    holders = [one for one in holders if one.get_address() == own.get_address()]  # shards share names and sessions
     if holders and own.KINDS and local.has_framework:
         await (watch := StepWatch(scope, holders)).add("", local)
         await stack.enter_async_context(watch.start())

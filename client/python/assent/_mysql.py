@@ -98,6 +98,12 @@ class MySql(Database):
     async def end_work(self) -> None:
         self.deadline = None
 
+    def get_address(self) -> object:
+        connection = self.connection
+        with contextlib.suppress(Exception):  # mysqlclient, if it is closed
+            return getattr(connection, "host", None) or connection.get_host_info().split()[0], connection.port
+        return None
+
     def adopt_transaction(self) -> None:
         self._is_busy = True
 
