@@ -112,6 +112,7 @@ class Database:
         self.is_rollback_only = False
         self.may_have_committed = False  # the application, within its block
         self.has_kept_writes = False  # in a table without transactions, or by a commit after a rollback
+        self.has_aborted = False  # the server has rolled back a transaction that is not fenced
         self.deadline: float | None = None  # ends a branch's waits for locks; set it before the first statement
         self._replaced: list[tuple[object, str, object]] = []  # with what an instrumentation had put in its place
         self._is_ending = False
@@ -172,6 +173,13 @@ class Database:
 
     def may_have_aborted(self, error: BaseException | None) -> bool:
         """Whether the server may have ended the transaction with this error, or with one that has led to it."""
+        return False
+
+    async def note_error(self, error: BaseException) -> None:
+        """Call it before the application gets the error of its statement."""
+
+    async def has_only_aborted(self) -> bool:
+        """Whether the server has rolled the transaction back, and knows that nothing has committed since."""
         return False
 
     def _replace_method(self, name: str, replacement: Callable[..., Any], owner: object = None) -> None:

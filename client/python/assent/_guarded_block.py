@@ -11,10 +11,12 @@ from ._call_sites import early_loads
 from ._database import ENDED, Database
 from ._enclosing import check_inner_block
 from ._errors import Error, Refused
+from ._foreign import read_error_code
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, classify_exception, is_left_by_return
 from ._handler_scope import HandlerScope
 from ._held_blocks import announce_hold, await_held_blocks
 from ._local import Local, open_local
+from ._mysql import ABORTING_ERRORS
 from ._overwrites import LOST_IN_BLOCK, Overwrites, RepeatableOverwrites
 from ._rows import FIRST_STATES, TRIED, Rows
 from ._savepoints import Markers, NoWrite, check_losses, explain_no_write, has_only_counted_writes, has_work
@@ -50,6 +52,10 @@ KEPT = "work may have stayed: a table has no transactions, or the block has ende
 ENDED_EARLY = (
     "a guarded block has ended its own transaction and then failed.  If it has committed work after a rollback, that "
     "work stays unnoticed: leave both to the block"
+)
+ABORTED = (
+    "a deadlock or conflict has rolled back the entire local transaction, so no retry within it can succeed: let that "
+    "error pass, and repeat the entire transaction"
 )
 CLOSED_EARLY = (
     "a guarded action has lost or closed its connection and then refused.  If it has committed work first, that work "
@@ -386,6 +392,9 @@ class GuardedBlock:
     async def _check_early_end(self, error: Exception) -> None:
         """After a rollback that the library has not seen, such as one in SQL, later work may have been committed."""
         database = self._local.database
+        if database.has_aborted and (read_error_code(error.__cause__ or error),) not in ABORTING_ERRORS:
+            with contextlib.suppress(AttributeError):  # the exception is frozen
+                error.add_note(ABORTED)
         if database.is_rollback_only or not self._local.is_active() or database.may_have_aborted(error):
             return
         if database.is_idle() and not database.can_replace_methods():  # most likely by the driver's rollback()
@@ -395,7 +404,7 @@ class GuardedBlock:
                 warn_once(ENDED_EARLY)
             return
         with contextlib.suppress(Exception):  # PostgreSQL's transaction has failed, but not ended
-            database.has_kept_writes |= not await self._rows.is_unchanged()
+            database.has_kept_writes |= not (await self._rows.is_unchanged() or await database.has_only_aborted())
 
     async def _finish(self, verdict: str) -> None:
         database = self._local.database
@@ -405,8 +414,8 @@ class GuardedBlock:
             warn_once(NOT_DISCARDED)
         has_transaction = await database.has_transaction()
         if not await finish_rows(self._local, self._rows):
-            self._may_have_escaped = not has_transaction
-            raise Error("CONFLICT", ENDED)
+            self._may_have_escaped = not has_transaction and not await database.has_only_aborted()
+            raise Error("CONFLICT", f"{ENDED}; {ABORTED}" if database.has_aborted else ENDED)
 
     async def _note_commit(self, on_commit: Callable[[], Awaitable[object]] | None) -> None:
         self.is_committed = True

@@ -13,7 +13,7 @@ import sys
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from ._blocking import is_in_event_loop, resolve, shield
+from ._blocking import is_in_event_loop, resolve, run, shield
 from ._call import Call
 from ._call_sites import check_consumer_write
 from ._database import ENDED, Database, list_classes
@@ -25,7 +25,7 @@ from ._handler_scope import get_handler_scope
 from ._late_tasks import watch_connection
 from ._local_settings import LocalSettings
 from ._missed_rows import COMMITTING, MissedRows, check_lastval, note_outside_result
-from ._mysql import ER_SP_DOES_NOT_EXIST
+from ._mysql import ABORTING_ERRORS, ER_SP_DOES_NOT_EXIST
 from ._overwrites import Overwrites
 from ._savepoints import Effect, Markers, find_scope, follow_savepoints, parse_savepoints
 from ._scope import Block, current, is_incidental, warn_once
@@ -79,7 +79,7 @@ def check_other_connection(driver: object, kind: str, name: object, sql: object,
     if is_other:
         note_outside_result(driver, sql, has_written)
     elif has_written is None:
-        enlisted[id(driver)].note_row_count(str(sql), None)
+        enlisted[id(driver)].note_failure(str(sql))
     if (scope := current.get()) is not None and scope.tables is not None and is_other and not reads_catalog(sql):
         scope.tables.check_outside(f"{'postgresql' if kind == 'postgresql' else 'mysql'}:{name}")
     if has_written and is_other and (of_call := get_handler_scope()) and not is_incidental():
@@ -191,6 +191,13 @@ class Local:
                 )
             if has_written or not is_update:
                 written[found[1]] = written.get(found[1]) or is_change
+
+    def note_failure(self, sql: str) -> None:
+        """A framework is handling the error of `sql`.  SQLAlchemy does so in a greenlet, which can await a driver."""
+        self.note_row_count(sql, None)
+        if (error := sys.exception()) is not None and error.args[:1] in ABORTING_ERRORS:
+            wait = sys.modules["sqlalchemy"].util.await_only if self.database.is_async else run
+            wait(self.database.note_error(error))
 
     def report_missed_rows(self) -> None:
         for table in self.missed.list_tables():

@@ -8,12 +8,11 @@ from typing import Any
 
 from ._database import list_classes
 from ._foreign import query, read_error_code
-from ._mysql import DUPLICATE_ERRORS, FAILED_IN_BULK, MAY_INSERT_IN_BULK
+from ._mysql import ABORTING_ERRORS, DUPLICATE_ERRORS, FAILED_IN_BULK, MAY_INSERT_IN_BULK
 from ._scope import warn_once
 from ._sql_text import INCREMENT, WRITE, read_start
 
 CONNECTIONS_MAX = 1000
-MYSQL_ABORTED = 1213, 1020  # a deadlock, and a conflict under MariaDB's innodb_snapshot_isolation
 COMMITTING = re.compile(  # on MySQL
     r"(?:alter|(?:analyze|check|lock|repair)\s+tables?|begin(?!\s+not)|commit|flush|grant|optimize"
     r"|(?:create|drop)(?!\s+(?:or\s+replace\s+)?temporary|\s+prepare)|rename|revoke|start\s+transaction|truncate)\b"
@@ -113,7 +112,7 @@ def is_inserting_in_bulk(driver: Any) -> bool:
 
 def note_outside_result(driver: object, sql: object, has_written: bool | None) -> None:
     if has_written is None and (error := sys.exception()):  # also that of a fetch, which has no statement
-        if (code := read_error_code(error)) in MYSQL_ABORTED:
+        if (code := read_error_code(error),) in ABORTING_ERRORS:
             get_outside_transaction(driver).losses.add(ABORTED)
         elif (code,) in DUPLICATE_ERRORS and is_inserting_in_bulk(driver):
             get_outside_transaction(driver).losses.add(FAILED_IN_BULK)

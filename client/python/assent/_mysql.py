@@ -21,6 +21,7 @@ ER_WARNING_NOT_COMPLETE_ROLLBACK = 1196
 ER_SP_DOES_NOT_EXIST = 1305
 ER_XAER_RMFAIL = 1399
 ER_PROCACCESS_DENIED_ERROR = 1370
+ABORTING_ERRORS = (1213,), (1020,)  # a deadlock, and a conflict under MariaDB's innodb_snapshot_isolation
 DUPLICATE_ERRORS = (1062,), (1180,)  # of one row, and of several in a bulk insert
 # MariaDB then loads an empty table without an undo record for each row.  The transaction keeps its savepoints.
 MAY_INSERT_IN_BULK = (
@@ -113,6 +114,19 @@ class MySql(Database):
             or self.may_have_aborted(error.__context__)
         )
 
+    async def note_error(self, error: BaseException) -> None:
+        if error.args[:1] in ABORTING_ERRORS and not self._xid and not self.has_aborted:
+            self.has_aborted = True
+            with contextlib.suppress(Exception):
+                await self.execute("savepoint assent_aborted")  # which no commit, in whatever form, leaves behind
+
+    async def has_only_aborted(self) -> bool:
+        if self.has_aborted and not self.may_have_committed:
+            with contextlib.suppress(Exception):
+                await self.execute("rollback to savepoint assent_aborted")
+                return True
+        return False
+
     def is_autocommitting(self) -> bool:
         return bool(self.connection.get_autocommit())
 
@@ -167,6 +181,7 @@ class MySql(Database):
                 self.is_rollback_only = True
                 error.add_note(REFUSED_IN_BRANCH)
             self._note_result(0)
+            await self.note_error(error)
             if error.args[:1] in DUPLICATE_ERRORS and await self.execute(MAY_INSERT_IN_BULK):
                 warn_once(FAILED_IN_BULK)
             raise
