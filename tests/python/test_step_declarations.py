@@ -795,3 +795,27 @@ def test_a_commit_without_a_response_is_named(postgresql, caplog, monkeypatch):
     with pytest.raises(Exception, match="the work may have committed"):
         assent.Steps(sessions).saga_step(compensate=lambda _: None, require_transaction=False)(work)()
     assert "its hooks do not run" in caplog.text
+
+
+@pytest.mark.parametrize("work, value, undo, report", [
+    ("insert into seat values (1)", [None], "", "logged"),
+    ("insert into seat values (1)", [2], "delete from seat where n = 2", "logged"),
+    ("insert into seat values (1)", [1], "delete from seat where n = 1", ""),
+    ("insert into seat values (1)", [None], "update seat set n = null", ""),  # the result has the earlier values
+    ("insert into seat values (1)", [], "delete from seat where false", ""),  # the step has only left a record
+    ("insert into seat values (1)", ["declined"], "select 1 from seat", ""),
+    ("insert into seat select 1 where false", [None], "", ""), ("select 1 from seat", [None], "", "")])
+def test_a_compensation_whose_result_names_no_row_is_logged(sqlite, caplog, work, value, undo, report):
+    def book(session) -> list:
+        session.execute(sqlalchemy.text(work))
+        return value
+
+    def release(session, result: list):
+        if undo:  # Django sends nothing for filter(pk__in=[None])
+            session.execute(sqlalchemy.text(undo))
+
+    sqlite.run("create table seat (n)")
+    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
+    with stacks.expect_report(report, "although its step has written", caplog):
+        run((trial := Trial()).run(assent.Steps(engine).saga_step(compensate=release)(book)))
+        run(trial.finish("cancel"))

@@ -82,6 +82,11 @@ ENDED_EARLY = (
     "the step {} commits after a rollback or deadlock has undone its earlier work, or a statement has committed that: "
     "let errors pass, and run DDL before the step"
 )
+NOT_UNDONE = (
+    "{} has changed no row although its step has written, but counts as done: check that its `result` names the rows.  "
+    "An object has no generated key before a flush, or after bulk_create() on MySQL"
+)
+HAS_WRITTEN = "hasWritten"  # beside a step's result
 STALE_ATTEMPTS = 3
 BODY_BYTES_MAX = 8 << 20
 UNREGISTERED = Call(xid="", branch="", op="try")
@@ -129,6 +134,7 @@ class Work:
     result: object = None
     token: int = 0  # of its guard row
     function: Function | None = None  # once it has returned
+    undone_result: object = None  # of the step that it compensates, as JSON, if that step has written
 
 
 class Execution:
@@ -441,6 +447,8 @@ class Steps:
             await record_tables(declaration, step_scope.step or UNREGISTERED, work.local, self._table)
             if declaration.keeps_result:
                 execution.kept = {"value": declaration.store_result(work.result), **_values.store_names(work.result)}
+                if execution.kept["value"] and work.local.has_written and work.local.written_tables:
+                    execution.kept[HAS_WRITTEN] = True
             await watches.aclose()  # after the flush
             await tx._finish_step(execution)
             step_scope.runs_hooks = True
@@ -572,6 +580,7 @@ class Steps:
                     work.function = declaration.callbacks[call.op]
                     if work.verdict == "RUN" and call.op == "cancel":
                         compare_hooks(declaration, work.token, work.local)
+                        work.undone_result = kept["value"] if kept and kept.get(HAS_WRITTEN) else None
         if work.verdict == "RUN":
             check_missed_rows(declaration, call.op, work.local)
         if work.verdict == "RUN" and call.op == "cancel":
@@ -670,6 +679,10 @@ def report_no_write(declaration: Declaration, work: Work, block: Block, cause: N
         )
     elif work.local.has_statements and block.step is not None and block.step.op == "confirm":
         warn_once(f"{function.name} has used the database and changed no row, but counts as done: to fail, raise")
+    elif (result := work.undone_result) and not (declaration.always_compensates or block.has_declared_work):
+        lacks_keys = isinstance(result, list) and all(one is None for one in result)
+        if work.local.written_tables or lacks_keys:  # or the result may say that the step has only left a record
+            warn_once(NOT_UNDONE.format(function.name))
 
 
 def bind_arguments(declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]) -> dict[str, Any]:
