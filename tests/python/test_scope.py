@@ -578,3 +578,18 @@ def test_a_write_to_a_foreign_table_is_refused(assent_client, postgresql):
         assert not postgresql.run("select 1 from account where id = 'foreign'")
     finally:
         postgresql.run("drop extension postgres_fdw cascade")
+
+
+@pytest.mark.parametrize("is_strict", [False, True])
+def test_a_failed_transaction_that_its_handler_cannot_see_is_reported(assent_client, caplog, is_strict):
+    for enter_block, report in (contextvars.copy_context().run, "logged"), (lambda method: method(), ""):
+        with stacks.expect_report(report, "synchronous dependency", caplog):
+            tx = enter_block((block := assent_client.transaction(strict=is_strict)).__enter__)
+            assert not block.__exit__(KeyError, KeyError(), None) and tx.state.status in ("ROLLING_BACK", "ROLLED_BACK")
+
+
+def test_a_failed_flush_does_not_hide_that_a_handler_has_missed_its_transaction(assent_client, monkeypatch):
+    tx = contextvars.copy_context().run((block := assent_client.transaction(strict=True)).__enter__)
+    monkeypatch.setattr(tx, "_flush", lambda _: 1 / 0)
+    with pytest.raises(assent.Error, match="synchronous dependency"):
+        block.__exit__(None, None, None)

@@ -71,9 +71,16 @@ async def run_global(
                     is_flushed = False
                     try:
                         with tx._scope:
-                            yield tx
+                            try:
+                                yield tx
+                            except Exception:  # the rollback misses the same work
+                                if current.get() is scope and not is_joined:
+                                    warn_once(UNSEEN)
+                                raise
                             if current.get() is scope and not is_joined:
-                                tx._fail(UNSEEN) if is_strict else warn_once(UNSEEN)
+                                if is_strict:  # before an error of the flush can hide it
+                                    raise tx._fail(UNSEEN)
+                                warn_once(UNSEEN)
                             await tx._flush(is_nested)
                         is_flushed = True
                     finally:
