@@ -97,7 +97,8 @@ class DjangoLocal(Local):
             raise ValueError(
                 f"the database {self.handle.alias!r} already has a transaction: leave atomic() first, or exempt "
                 "the view from ATOMIC_REQUESTS with @non_atomic_requests (a participant: @assent.django.participant). "
-                "Django reads that mark only from a function, or from the dispatch() of a class"
+                "Django reads that mark only from a function, or from the dispatch() of a class.  The admin has an "
+                "atomic() of its own around save_model(): enter the block around changeform_view()"
             )
         await super().check_idle()
 
