@@ -13,6 +13,7 @@ import java.util.HashMap;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.stream.IntStream;
 import org.hibernate.FlushMode;
 import org.hibernate.Hibernate;
@@ -107,6 +108,11 @@ final class JoinedSessions {
         }
         if (!readOnly) {
             EntityManagers.flushJoined();
+            try {
+                listSessions().forEach(session -> VersionIncrements.writePending((SessionImplementor) session));
+            } catch (RuntimeException e) {
+                throw Objects.requireNonNullElse(ChangedSessions.translateFailure(e), e);
+            }
         }
     }
 
