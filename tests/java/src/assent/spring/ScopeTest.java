@@ -4,6 +4,7 @@ import static assent.test.World.MARIADB;
 import static assent.test.World.POSTGRESQL;
 import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -12,8 +13,13 @@ import assent.jta.AssentJta;
 import assent.jta.AssentPropagation;
 import assent.spring.StarterTest.Account;
 import assent.test.World;
+import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
+import jakarta.persistence.Id;
+import jakarta.persistence.LockModeType;
+import jakarta.persistence.Table;
+import jakarta.persistence.Version;
 import jakarta.transaction.Transaction;
 import java.net.URI;
 import java.sql.Connection;
@@ -24,6 +30,7 @@ import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
+import java.util.function.IntFunction;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterAll;
@@ -72,6 +79,15 @@ class ScopeTest {
     private static PlatformTransactionManager manager;
 
     private enum Way { CONNECTION, JDBC_TEMPLATE, JPA, TRANSACTIONAL_METHOD }
+
+    @Entity
+    @Table(name = "account")
+    static class Versioned {
+        @Id
+        int id;
+        @Version
+        long balance;
+    }
 
     /** How an application reaches one database. {@code unit} is null without JPA. */
     private record Stack(String name, String url, DataSource source, PlatformTransactionManager manager,
@@ -260,6 +276,106 @@ class ScopeTest {
             });
             assertEquals(3, World.balance(stack.url, account));
         });
+    }
+
+    /** Spring's own JPA manager is one of the stacks. */
+    @TestFactory
+    Stream<DynamicTest> aSeparateScopeDoesNotUseTheView() {
+        return STACKS.stream().filter(stack -> stack.unit != null).flatMap(stack -> Stream.of("active", "afterCommit",
+                "afterCompletion", "rollback").flatMap(phase -> Stream.of("REQUIRES_NEW", "NOT_SUPPORTED", "failing")
+                .filter(kind -> !(phase.equals("afterCommit") && kind.equals("NOT_SUPPORTED"))) // Spring's JTA has no hook
+                .map(kind -> DynamicTest.dynamicTest(stack.name + " " + stack.url + " " + phase + " " + kind,
+                        () -> inView(stack, true, () -> checkSeparateScope(stack, phase, kind))))));
+    }
+
+    private static void checkSeparateScope(Stack stack, String phase, String kind) {
+        int account = World.openAccount(stack.url);
+        int unloaded = World.openAccount(stack.url);
+        EntityManager view = ((EntityManagerHolder) TransactionSynchronizationManager.getResource(stack.unit)).getEntityManager();
+        Account shown = stack.load(World.openAccount(stack.url));
+        stack.load(account);
+        World.add(World.plain(stack.url), account, 70);
+        TransactionTemplate separate = new TransactionTemplate(stack.manager);
+        separate.setPropagationBehaviorName("PROPAGATION_" + (kind.equals("failing") ? "REQUIRES_NEW" : kind));
+        List<Long> seen = new ArrayList<>();
+        Runnable listener = () -> separate.executeWithoutResult(status -> {
+            seen.add(stack.load(account).balance++);
+            view.find(Account.class, unloaded); // as a lazy association does
+            if (kind.equals("failing")) {
+                status.setRollbackOnly();
+            }
+        });
+        new TransactionTemplate(stack.manager).executeWithoutResult(status -> runInPhase(phase, status::setRollbackOnly, () -> {
+            shown.balance = 5;
+            listener.run();
+            shown.balance = 0;
+        }));
+        assertEquals(List.of(70L), seen);
+        assertEquals(List.of(kind.equals("REQUIRES_NEW") ? 71L : 70L, 0L),
+                List.of(World.balance(stack.url, account), World.balance(stack.url, shown.id)));
+        assertSame(view, ((EntityManagerHolder) TransactionSynchronizationManager.getResource(stack.unit)).getEntityManager());
+        Account later = stack.load(unloaded);
+        separate.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+        separate.executeWithoutResult(status -> later.balance += 3); // an outermost transaction has the view again
+        assertEquals(3, World.balance(stack.url, unloaded));
+    }
+
+    private static void runInPhase(String phase, Runnable rollBack, Runnable work) {
+        TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+            @Override
+            public void afterCommit() {
+                if (phase.equals("afterCommit")) {
+                    work.run();
+                }
+            }
+
+            @Override
+            public void afterCompletion(int status) {
+                if (phase.matches("afterCompletion|rollback")) {
+                    work.run();
+                }
+            }
+        });
+        if (phase.equals("active")) {
+            work.run();
+        } else if (phase.equals("rollback")) {
+            rollBack.run();
+        }
+    }
+
+    /** The outer transaction has not joined the view, because that has an earlier change. */
+    @Test
+    void anInnerTransactionDoesNotWriteAChangedView() {
+        TransactionTemplate inner = new TransactionTemplate(manager);
+        inner.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+        listJtaStacks().forEach(stack -> inView(stack, true, () -> {
+            Account shown = stack.load(World.openAccount(stack.url));
+            int other = World.openAccount(stack.url);
+            shown.balance = 5;
+            new TransactionTemplate(manager).executeWithoutResult(outer -> {
+                inner.executeWithoutResult(status -> stack.credit(Way.JPA, null, other));
+                outer.setRollbackOnly();
+            });
+            assertEquals(List.of(0L, 1L), List.of(World.balance(stack.url, shown.id), World.balance(stack.url, other)));
+        }));
+    }
+
+    @TestFactory
+    Stream<DynamicTest> aJoinedMethodEndsWithItsForcedIncrement() {
+        return listJtaStacks().flatMap(stack -> Stream.of(true, false).map(view -> DynamicTest.dynamicTest(
+                stack.url + " view " + view, () -> {
+                    int account = World.openAccount(stack.url);
+                    IntFunction<Versioned> force = id -> new TransactionTemplate(manager).execute(status ->
+                            SharedEntityManagerCreator.createSharedEntityManager(stack.unit)
+                                    .find(Versioned.class, id, LockModeType.OPTIMISTIC_FORCE_INCREMENT));
+                    List<Long> seen = new ArrayList<>();
+                    join(vote -> inView(stack, view, () -> {
+                        seen.add(force.apply(account).balance);
+                        run(manager, false, () -> { });
+                        vote.run();
+                    }));
+                    assertEquals(List.of(1L, 1L), List.of(seen.get(0), World.balance(stack.url, account)));
+                })));
     }
 
     @TestFactory

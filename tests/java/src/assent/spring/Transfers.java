@@ -63,8 +63,9 @@ final class Transfers implements AutoCloseable {
     /** A persistence unit as applications write it for Atomikos: it names no JTA platform. */
     static EntityManagerFactory createUnit(Consumer<LocalContainerEntityManagerFactoryBean> connector, Map<String, ?> settings) {
         LocalContainerEntityManagerFactoryBean factory = new LocalContainerEntityManagerFactoryBean();
+        factory.setManagedTypes(PersistenceManagedTypes.of(StarterTest.Account.class.getName(),
+                ScopeTest.Versioned.class.getName()));
         connector.accept(factory);
-        factory.setManagedTypes(PersistenceManagedTypes.of(StarterTest.Account.class.getName()));
         factory.setJpaVendorAdapter(new HibernateJpaVendorAdapter());
         factory.setJpaPropertyMap(settings);
         factory.afterPropertiesSet();

@@ -26,6 +26,7 @@ import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.transaction.jta.JtaTransactionObject;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.DefaultTransactionStatus;
+import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
@@ -46,9 +47,21 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
 
     private final transient AssentJta jta;
     private final transient MonitorCheck monitors = new MonitorCheck(MonitorCheck.LIBRARY);
+    /** The outermost transaction that the thread is ending. JTA no longer has it while its listeners run. */
+    private final transient ThreadLocal<Ending> ending = new ThreadLocal<>();
     private transient ListableBeanFactory beans;
 
-    private record Suspended(Object transaction, Map<Object, Object> views) {
+    private record Suspended(Object transaction, Runnable restoreViews) {
+    }
+
+    private record Ending(Object transaction, Views views) {
+    }
+
+    private record Restoration(Runnable restoreViews) implements TransactionSynchronization {
+        @Override
+        public void afterCompletion(int status) {
+            restoreViews.run();
+        }
     }
 
     /** If a {@code NESTED} method takes part in the thread's transaction, it has the status with which it does so. */
@@ -56,6 +69,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         private TransactionStatus participation;
         /** Null once Spring has begun to end it. */
         private Transaction begun;
+        private Runnable restoreViews = () -> { };
 
         Scope(UserTransaction transaction) {
             super(transaction);
@@ -91,7 +105,16 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     /** Without the library's transaction around it, an outermost {@code NESTED} method would be like a {@code REQUIRED} one. */
     @Override
     protected void doBegin(Object transaction, TransactionDefinition definition) {
-        if (definition.getPropagationBehavior() != TransactionDefinition.PROPAGATION_NESTED || !jta.isActive()) {
+        if (definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_REQUIRES_NEW && ending.get() != null
+                && transaction instanceof Scope scope) {
+            scope.restoreViews = ending.get().views.hide();
+            try {
+                super.doBegin(transaction, definition);
+            } catch (RuntimeException | Error e) {
+                scope.restoreViews.run();
+                throw e;
+            }
+        } else if (definition.getPropagationBehavior() != TransactionDefinition.PROPAGATION_NESTED || !jta.isActive()) {
             super.doBegin(transaction, definition);
         } else if (transaction instanceof Scope scope && isOutsideMethods()
                 && TransactionSynchronizationManager.isSynchronizationActive()) {
@@ -130,10 +153,27 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         return jta.hasLeft(begun);
     }
 
+    private void noteEnding(DefaultTransactionStatus status) {
+        if (BootClasses.HAS_JPA && ending.get() == null) {
+            ending.set(new Ending(status.getTransaction(), Views.find()));
+        }
+    }
+
+    @Override
+    protected void doCleanupAfterCompletion(Object transaction) {
+        if (ending.get() != null && ending.get().transaction == transaction) {
+            ending.remove();
+        }
+        if (transaction instanceof Scope scope) {
+            scope.restoreViews.run();
+        }
+    }
+
     @Override
     protected void doRollback(DefaultTransactionStatus status) {
         TransactionStatus participation = findParticipation(status);
         if (participation == null) {
+            noteEnding(status);
             if (hasLeftTransaction(status)) {
                 jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, LEFT);
             }
@@ -160,16 +200,19 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         }
     }
 
-    /** In a joined request, the entity manager of open-in-view has joined by itself, so Spring would not suspend it. */
+    /** Spring suspends the entity manager of open-in-view only if it has joined it, which it has not in a joined request. */
     @Override
     protected Object doSuspend(Object transaction) {
-        Map<Object, Object> views = BootClasses.HAS_JPA && jta.isJoined() ? EntityManagers.unbindViews() : Map.of();
-        return new Suspended(super.doSuspend(transaction), views);
+        if (BootClasses.HAS_JPA && !jta.isJoined()) {
+            return new Suspended(super.doSuspend(transaction), Views.find().hide());
+        }
+        Map<Object, Object> views = BootClasses.HAS_JPA ? EntityManagers.unbindViews() : Map.of();
+        return new Suspended(super.doSuspend(transaction), () -> views.forEach(TransactionSynchronizationManager::bindResource));
     }
 
     @Override
     protected void doResume(Object transaction, Object suspended) {
-        ((Suspended) suspended).views.forEach(TransactionSynchronizationManager::bindResource);
+        ((Suspended) suspended).restoreViews.run();
         super.doResume(transaction, ((Suspended) suspended).transaction);
     }
 
@@ -183,6 +226,10 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             jta.setJoinedIsolation(definition.getIsolationLevel());
         }
         super.prepareSynchronization(status, definition);
+        if (definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_NOT_SUPPORTED && ending.get() != null
+                && status.isNewSynchronization()) {
+            TransactionSynchronizationManager.registerSynchronization(new Restoration(ending.get().views.hide()));
+        }
         if (status.hasTransaction() && definition.getPropagationBehavior() != TransactionDefinition.PROPAGATION_SUPPORTS) {
             jta.noteMethod(() -> !status.isNewTransaction() && !status.isCompleted(), determineTimeout(definition));
             if (!status.isNewTransaction() && isOutsideMethods()) {
@@ -263,7 +310,9 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         if (findParticipation(status) != null) {
             commit(findParticipation(status));
             return;
-        } else if (hasLeftTransaction(status)) {
+        }
+        noteEnding(status);
+        if (hasLeftTransaction(status)) {
             throw new TransactionSystemException(LEFT);
         }
         try {

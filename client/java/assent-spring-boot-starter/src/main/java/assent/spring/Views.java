@@ -1,0 +1,48 @@
+package assent.spring;
+
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import org.hibernate.FlushMode;
+import org.hibernate.Session;
+import org.springframework.orm.jpa.EntityManagerFactoryInfo;
+import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/**
+ * The entity managers of open-in-view for JTA units. {@code JpaTransactionManager} suspends them with its transaction, even after
+ * the commit, whereas Spring's JTA support does so only while they take part. This class is loaded only if JPA is present.
+ */
+record Views(Map<Object, EntityManagerHolder> holders) {
+    /** Call it when Spring has unbound the transaction's own entity managers. */
+    static Views find() {
+        Map<Object, EntityManagerHolder> holders = new HashMap<>();
+        TransactionSynchronizationManager.getResourceMap().forEach((key, resource) -> {
+            if (resource instanceof EntityManagerHolder holder && key instanceof EntityManagerFactoryInfo unit
+                    && EntityManagers.isJta(unit)) {
+                holders.put(key, holder);
+            }
+        });
+        return new Views(holders);
+    }
+
+    /** Keeps them out of the thread's next scope, and returns what restores them. */
+    Runnable hide() {
+        List<Runnable> undo = new ArrayList<>();
+        holders.forEach((key, holder) -> {
+            if (TransactionSynchronizationManager.getResource(key) == holder) {
+                TransactionSynchronizationManager.unbindResource(key);
+                undo.add(() -> TransactionSynchronizationManager.bindResource(key, holder));
+            }
+            // A lazy load would make the session join the scope's transaction, which would write all its changes.
+            if (BootClasses.HAS_HIBERNATE && holder.getEntityManager().isOpen()
+                    && holder.getEntityManager().getDelegate() instanceof Session session) {
+                FlushMode mode = session.getHibernateFlushMode();
+                session.setHibernateFlushMode(FlushMode.MANUAL);
+                undo.add(() -> session.setHibernateFlushMode(mode));
+            }
+        });
+        return () -> undo.forEach(Runnable::run);
+    }
+}
