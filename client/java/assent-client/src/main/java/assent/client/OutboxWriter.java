@@ -45,6 +45,8 @@ public final class OutboxWriter {
     private final Set<String> warnings = ConcurrentHashMap.newKeySet();
     private final AtomicLong notifyTime = new AtomicLong(System.nanoTime());
     private volatile long fallbackEnd = System.nanoTime();
+    /** Since when no transaction has seen the table, or null. */
+    private volatile Long firstMiss;
     private volatile OutboxTable table;
     /** The cluster is known to be at that feature level. */
     private volatile boolean isAtLevel16;
@@ -142,8 +144,9 @@ public final class OutboxWriter {
             }
             if (xid != null) {
                 used = target;
+                firstMiss = null;
             } else if (System.nanoTime() - fallbackEnd >= 0) {
-                warnOfPreparing("a transaction cannot see its table, which may be newer than its snapshot");
+                noteMiss();
             }
             if (xid != null && message.orderingKey != null) {
                 rowKeys.add(message.orderingKey);
@@ -282,6 +285,18 @@ public final class OutboxWriter {
         table = null;
         fallbackEnd = System.nanoTime() + FALLBACK_NANOS;
         warnOfPreparing(reason);
+    }
+
+    /** The first send creates the table, so the transactions that are open at that time may not see it. */
+    private void noteMiss() {
+        Long first = firstMiss;
+        if (first == null) {
+            firstMiss = System.nanoTime();
+            LOG.log(Level.INFO, "A transaction cannot see the outbox table of {0}, which may be newer than its snapshot, so its "
+                    + "message is prepared at the cluster", resource);
+        } else if (System.nanoTime() - first >= FALLBACK_NANOS) {
+            warnOfPreparing("for a minute, no transaction has seen its table");
+        }
     }
 
     private void warnOfPreparing(String reason) {

@@ -262,8 +262,12 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
                 return;
             }
             if (jta != null && jta.getStatus() == Status.STATUS_ACTIVE) { // behind the synchronizations that exist by then
-                jta.registerInterposedSynchronization(
-                        new BeforeCommit(() -> jta.registerInterposedSynchronization(new BeforeCommit(this::runLastStep))));
+                jta.registerInterposedSynchronization(new BeforeCommit(() -> jta.registerInterposedSynchronization(
+                        new BeforeCommit(() -> {
+                            if (!jta.getRollbackOnly()) { // JTA goes on after a failed flush
+                                runLastStep();
+                            }
+                        }))));
                 scheduled = true;
             } else if (BootClasses.HAS_JPA) {
                 scheduled = OutboxEntityManagers.runBeforeCommit(dataSource, new BeforeCommit(this::runLastStep));
