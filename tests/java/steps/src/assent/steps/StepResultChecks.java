@@ -138,6 +138,31 @@ record StepResultChecks(Service s) {
                 () -> s.stock.runScripted(account, store(() -> s.context.publishEvent(new Shop.Receipt(1, ""))), 0)));
         checkView(account, true);
         checkView(account, false);
+        checkViewAfterConfirm(account);
+    }
+
+    /** Only an entity that was loaded between the step and its confirm is stale, and only a later transaction can store that. */
+    private void checkViewAfterConfirm(int account) {
+        EntityManagerFactory unit = s.context.getBean(EntityManagerFactory.class);
+        for (boolean loadsEarly : new boolean[] {false, true}) {
+            try (EntityManager view = unit.createEntityManager()) {
+                TransactionSynchronizationManager.bindResource(unit, new EntityManagerHolder(view));
+                forgetWarnings();
+                assertEquals(List.of(), collectWarnings("assent.spring", "This may be", () -> Service.awaitEnd(
+                        s.run(true, () -> {
+                            s.stock.hold(account, Way.JPA);
+                            if (loadsEarly) {
+                                s.stock.load(account);
+                            }
+                        }))));
+                assertEquals(loadsEarly ? 1 : 0, collectWarnings("assent.spring", "This may be", () -> {
+                    view.find(Shop.Account.class, account);
+                    s.run(true, () -> s.stock.load(account));
+                }).size());
+            } finally {
+                TransactionSynchronizationManager.unbindResource(unit);
+            }
+        }
     }
 
     /** A compensation may insert into a table of its own, but not into that of a declined or an inner step. */

@@ -8,7 +8,10 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.Set;
+import java.util.WeakHashMap;
+import java.util.function.Consumer;
 import org.springframework.dao.support.DataAccessUtils;
 import org.springframework.orm.jpa.DefaultJpaDialect;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
@@ -19,6 +22,9 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 
 /** Not part of the API. The entity managers of the current transaction. This class is loaded only if JPA is present. */
 public final class EntityManagers {
+    /** By session, the checks of {@link #checkAtNextTransaction}. */
+    private static final ThreadLocal<Map<Object, Consumer<Object>>> CHECKS = ThreadLocal.withInitial(WeakHashMap::new);
+
     private EntityManagers() {
     }
 
@@ -34,8 +40,17 @@ public final class EntityManagers {
                     && key instanceof EntityManagerFactory factory
                     && (excluded == null || !excluded.holders().contains(holder))) {
                 join(factory);
+                if (!CHECKS.get().isEmpty() && holder.getEntityManager().isOpen()) {
+                    Object session = holder.getEntityManager().getDelegate();
+                    Optional.ofNullable(CHECKS.get().remove(session)).ifPresent(check -> check.accept(session));
+                }
             }
         });
+    }
+
+    /** Passes the session to {@code check} if it joins another transaction of this thread. */
+    public static void checkAtNextTransaction(Object session, Consumer<Object> check) {
+        CHECKS.get().merge(session, check, Consumer::andThen);
     }
 
     /** Unbinds and returns the entity managers that Spring would not suspend with the transaction, as that of open-in-view. */

@@ -13,6 +13,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.TreeSet;
+import java.util.function.Predicate;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.hibernate.HibernateException;
@@ -146,7 +147,7 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
         if (session instanceof SharedSessionContractImplementor hibernate && !tables.isEmpty()) {
             hibernate.getPersistenceContextInternal().forEachCollectionEntry((collection, entry) -> {
                 CollectionPersister persister = entry.getLoadedPersister();
-                if (collection.wasInitialized() && persister != null && hasTable(listTables(persister), tables)) {
+                if (collection.wasInitialized() && persister != null && hasTable(listTables(persister), tables::contains)) {
                     roles.add(persister.getRole());
                 }
             }, false);
@@ -156,8 +157,13 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
 
     /** Not part of the API. The names of the entities that the session has loaded from these tables. */
     public static Set<String> listLoadedEntities(Object session, Set<String> tables) {
+        return tables.isEmpty() ? Set.of() : listMatchingEntities(session, tables::contains);
+    }
+
+    /** Not part of the API. The same with a test of a table's name. */
+    public static Set<String> listMatchingEntities(Object session, Predicate<String> tables) {
         Set<String> names = new TreeSet<>();
-        if (session instanceof SharedSessionContractImplementor hibernate && !tables.isEmpty()) {
+        if (session instanceof SharedSessionContractImplementor hibernate) {
             Stream.of(hibernate.getPersistenceContextInternal().reentrantSafeEntityEntries())
                     .map(entry -> entry.getValue().getPersister()).distinct()
                     .filter(persister -> hasTable(persister.getQuerySpaces(), tables))
@@ -175,9 +181,9 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
         }
     }
 
-    private static boolean hasTable(Object[] spaces, Set<String> tables) {
+    private static boolean hasTable(Object[] spaces, Predicate<String> tables) {
         return Stream.of(spaces)
-                .anyMatch(name -> tables.contains(name.toString().replaceAll(".*\\.|\"", "").toLowerCase(Locale.ROOT)));
+                .anyMatch(name -> tables.test(name.toString().replaceAll(".*\\.|\"", "").toLowerCase(Locale.ROOT)));
     }
 
     /** An application may decorate the manager, so only Hibernate's own platforms are known to lead elsewhere. */

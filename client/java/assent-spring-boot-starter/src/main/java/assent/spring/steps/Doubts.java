@@ -59,7 +59,13 @@ final class Doubts {
         public void warn(String reason) {
             if (jta.framework().refusesAllDoubts()) {
                 report(reason);
-            } else if (!isReviewed(step) && warned.add(describe(step, reason))) {
+            } else {
+                logOnce(reason);
+            }
+        }
+
+        void logOnce(String reason) {
+            if (!isReviewed(step) && warned.add(describe(step, reason))) {
                 LOG.log(Level.WARNING, "This may be a mistake: {0}", describe(step, reason));
             }
         }

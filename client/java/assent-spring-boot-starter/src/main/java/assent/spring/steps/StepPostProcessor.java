@@ -159,7 +159,7 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
         }
         started = true;
         verify(steps.values());
-        if (!steps.isEmpty() && StepScope.HAS_JPA && ClassUtils.isPresent("org.hibernate.Session", null)) {
+        if (!steps.isEmpty() && StepScope.HAS_HIBERNATE) {
             StaleEntities.install(runner.obtain(), beans);
         }
         annotated.clear();

@@ -41,6 +41,7 @@ import org.springframework.util.ClassUtils;
 final class StepScope {
     static final boolean HAS_JPA = ClassUtils.isPresent("org.springframework.orm.jpa.EntityManagerHolder", null)
             && ClassUtils.isPresent("jakarta.persistence.Entity", null);
+    static final boolean HAS_HIBERNATE = HAS_JPA && ClassUtils.isPresent("org.hibernate.Session", null);
     private static final SQLExceptionSubclassTranslator TRANSLATOR = new SQLExceptionSubclassTranslator();
 
     private final AssentJta jta;
@@ -95,11 +96,13 @@ final class StepScope {
     /** Runs the work in a new transaction, which commits unless the work throws. {@code attempt} is null without a caller. */
     <T> T runStep(BoundStep step, StepTransactions.Attempt attempt, int isolation, Doubts.Call doubt, Work<T> work)
             throws Throwable {
+        Work<T> watched = HAS_HIBERNATE && attempt != null && step.method.confirm != null && !jta.isJoined()
+                ? ConfirmedEntities.watch(transactions, doubt, work) : work;
         try {
-            return run(attempt, isolation, doubt, false, work);
+            return run(attempt, isolation, doubt, false, watched);
         } catch (MissingTable e) {
             prepareDatabase(step, true);
-            return run(attempt, isolation, doubt, false, work);
+            return run(attempt, isolation, doubt, false, watched);
         }
     }
 
