@@ -28,6 +28,7 @@ struct mariadb {
     /* How the login and init_connect have left the session, as SQL: a hash of its database and role, which a
      * reset keeps, and the settings that a reset loses. */
     char login[72], time_zone[96], sql_mode[1024];
+    char collation[72];
     struct conn_statement *statement; /* that runs, of `list` */
     struct conn_statement *list;      /* with all that it needs behind it */
     uint32_t n;

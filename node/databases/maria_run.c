@@ -214,28 +214,32 @@ static bool define_session(struct mariadb *m)
         sql, sizeof sql,
         "set autocommit = if(" LOGIN " = %s, 'ON', 'changed'), completion_type = 0, time_zone = %s, "
         "sql_safe_updates = 0, sql_select_limit = 18446744073709551615, "
-        "character_set_client = utf8mb4, character_set_results = utf8mb4, collation_connection = "
-        "if(@@character_set_connection = 'utf8mb4', @@collation_connection, 'utf8mb4_general_ci'), "
+        "names utf8mb4 collate %s, " /* parameters and literals need the same collation */
         "/*M! max_statement_time = if(@@log_bin and @@rpl_semi_sync_master_enabled, 0, "
         "@@max_statement_time), */ "
         "/*M! tx_isolation = replace(@@tx_isolation, 'UNCOMMITTED', 'COMMITTED'), */ "
         "/*!80000 transaction_isolation = replace(@@transaction_isolation, 'UNCOMMITTED', 'COMMITTED'), */ "
         "sql_mode = concat_ws(',', nullif(%s, ''), 'STRICT_TRANS_TABLES,ERROR_FOR_DIVISION_BY_ZERO')",
-        m->login, m->time_zone, m->sql_mode);
+        m->login, m->time_zone, m->collation, m->sql_mode);
     return mysql_real_query(m->handle, sql, (unsigned long)size) == 0;
 }
 
 bool maria_open_session(struct mariadb *m)
 {
-    static const char sql[] = "select quote(" LOGIN "), " KEPT("time_zone") ", " KEPT("sql_mode");
+    static const char sql[] =
+        "select quote(" LOGIN
+        "), " KEPT("time_zone") ", " KEPT("sql_mode") ", "
+                                                      "if(@@character_set_connection = 'utf8mb4', "
+                                                      "@@collation_connection, 'utf8mb4_general_ci')";
     MYSQL_RES *result =
         mysql_real_query(m->handle, sql, sizeof sql - 1) == 0 ? mysql_store_result(m->handle) : NULL;
-    MYSQL_ROW row = result != NULL && mysql_num_fields(result) == 3 ? mysql_fetch_row(result) : NULL;
-    const bool is_read = row != NULL && row[0] != NULL && row[1] != NULL && row[2] != NULL;
+    MYSQL_ROW row = result != NULL && mysql_num_fields(result) == 4 ? mysql_fetch_row(result) : NULL;
+    const bool is_read = row != NULL && row[0] != NULL && row[1] != NULL && row[2] != NULL && row[3] != NULL;
     if (is_read) {
         snprintf(m->login, sizeof m->login, "%s", row[0]);
         snprintf(m->time_zone, sizeof m->time_zone, "%s", row[1]);
         snprintf(m->sql_mode, sizeof m->sql_mode, "%s", row[2]);
+        snprintf(m->collation, sizeof m->collation, "%s", row[3]);
     }
     mysql_free_result(result);
     return (is_read && define_session(m)) || maria_fail_conn(m);

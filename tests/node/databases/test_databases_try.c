@@ -240,8 +240,9 @@ static void a_reused_session_is_like_a_new_one(void **state)
     for (int i = 0; i < 4; i++) {
         char xid[32];
         snprintf(xid, sizeof xid, "reused-%d", i);
-        commit_statements(xid, i == 1 && !world_mysql ? "?use information_schema"
-                                                      : "insert into texts values (:text)");
+        commit_statements(xid, i == 1 && !world_mysql
+                                   ? "?use information_schema"
+                                   : "insert into texts values (replace(:text, 'x', 'y'))");
     }
     assert_int_equal(world_number("select count(*) from texts where hex(t) = '4DC3BC6C6C657220F09F9880'"),
                      world_mysql ? 4 : 3);
