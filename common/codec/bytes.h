@@ -25,6 +25,11 @@ static inline bool bytes_have_prefix(struct assent_bytes text, struct assent_byt
     return text.size >= prefix.size && (prefix.size == 0 || memcmp(text.base, prefix.base, prefix.size) == 0);
 }
 
+static inline bool bytes_contain(struct assent_bytes text, const char *part)
+{
+    return text.size > 0 && memmem(text.base, text.size, part, strlen(part)) != NULL;
+}
+
 /* The text without its NUL; borrowed. */
 static inline struct assent_bytes bytes_of(const char *text)
 {

@@ -85,7 +85,8 @@ static struct event_record *take_first(struct events *es)
 {
     struct event_record **slot = &es->ring[es->first % es->kept], *r = *slot;
     es->bytes -= r->size;
-    es->floor = event_id_of(&r->event);
+    if (event_id_compare(event_id_of(&r->event), es->floor) > 0) /* a restore may have raised it */
+        es->floor = event_id_of(&r->event);
     *slot = NULL;
     es->first++;
     return r;

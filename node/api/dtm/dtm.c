@@ -400,11 +400,6 @@ static enum request_next succeeded(struct request *r, const struct codec_node *d
 
 /* ---- errors ---- */
 
-static bool mentions(struct assent_bytes detail, const char *text)
-{
-    return detail.size > 0 && memmem(detail.base, detail.size, text, strlen(text)) != NULL;
-}
-
 static enum request_next refuse_branch(struct request *r)
 {
     struct dtm_call *call = r->door;
@@ -444,7 +439,7 @@ static enum request_next decided(struct request *r, int code, struct assent_byte
     switch (call->op) {
     case DTM_REGISTER_BRANCH:
         /* After FAILURE, a run would compensate the steps of a workflow that another run commits. */
-        if (call->branch.type == DTM_WORKFLOW && !mentions(detail, "ROLLED_BACK"))
+        if (call->branch.type == DTM_WORKFLOW && !bytes_contain(detail, "ROLLED_BACK"))
             return dtm_answer_code(r, code, detail);
         return refuse_branch(r);
     case DTM_RESET_NEXT_CRON_TIME:
@@ -465,7 +460,7 @@ static enum request_next failed(struct request *r, int code, struct assent_bytes
         return dtm_no_kv(r);
     bool subscribed = call->op == DTM_SUBSCRIBE && code == ASSENT_EXISTS;
     bool removed = (call->op == DTM_UNSUBSCRIBE || call->op == DTM_DELETE_TOPIC) && code == ASSENT_NOT_FOUND;
-    bool recorded = code == ASSENT_BRANCH_EXISTS && mentions(detail, SM_SAME_RESULT);
+    bool recorded = code == ASSENT_BRANCH_EXISTS && bytes_contain(detail, SM_SAME_RESULT);
     if (r->uncertain && (subscribed || removed || recorded)) /* by an earlier try of this request */
         return dtm_answer(r, DTM_SUCCESS, NULL);
     switch (code) {

@@ -135,7 +135,8 @@ static void answer_result(struct request *r, struct assent_bytes bytes)
     }
     const bool differs = r->keyed ? result.code == ASSENT_KEY_REUSED
                                   : result.code == ASSENT_EXISTS || result.code == ASSENT_BRANCH_EXISTS;
-    if (differs && request_reseal(r)) { /* it may be the same request, sealed in another form */
+    const bool is_same = result.code == ASSENT_BRANCH_EXISTS && bytes_contain(result.detail, SM_SAME_RESULT);
+    if (differs && !is_same && request_reseal(r)) { /* it may be the same request, sealed in another form */
         request_move(r, REQUEST_START);
         start(r);
         return;
