@@ -311,6 +311,7 @@ class ScopeTest {
             shown.balance = 0;
         }));
         assertEquals(List.of(70L), seen);
+        assertTrue(phase.equals("rollback") || view.contains(shown), "the inner rollback has cleared the view");
         assertEquals(List.of(kind.equals("REQUIRES_NEW") ? 71L : 70L, 0L),
                 List.of(World.balance(stack.url, account), World.balance(stack.url, shown.id)));
         assertSame(view, ((EntityManagerHolder) TransactionSynchronizationManager.getResource(stack.unit)).getEntityManager());
@@ -341,6 +342,22 @@ class ScopeTest {
         } else if (phase.equals("rollback")) {
             rollBack.run();
         }
+    }
+
+    @Test
+    @ExtendWith(OutputCaptureExtension.class)
+    void aListenerThatChangesAnEntityOfTheViewGetsAWarning(CapturedOutput output) {
+        Stack stack = listJtaStacks().findFirst().orElseThrow();
+        TransactionTemplate separate = new TransactionTemplate(manager);
+        separate.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+        try (ConfigurableApplicationContext logging = describe().properties("logging.level.assent.spring=warn").run()) {
+            inView(stack, true, () -> {
+                Account shown = stack.load(World.openAccount(stack.url));
+                new TransactionTemplate(manager).executeWithoutResult(outer -> runInPhase("afterCompletion", null,
+                        () -> separate.executeWithoutResult(status -> shown.balance = 5)));
+            });
+        }
+        assertTrue(output.getAll().contains("has changed an entity of the request"), output.getAll());
     }
 
     /** The outer transaction has not joined the view, because that has an earlier change. */

@@ -107,7 +107,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     protected void doBegin(Object transaction, TransactionDefinition definition) {
         if (definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_REQUIRES_NEW && ending.get() != null
                 && transaction instanceof Scope scope) {
-            scope.restoreViews = ending.get().views.hide();
+            scope.restoreViews = ending.get().views.hideAndWatch();
             try {
                 super.doBegin(transaction, definition);
             } catch (RuntimeException | Error e) {

@@ -9,6 +9,7 @@ import java.util.HashMap;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.function.BooleanSupplier;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
 import org.hibernate.FlushMode;
@@ -79,6 +80,17 @@ record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Object[]> 
         return failure instanceof PersistenceException e ? new HibernateJpaDialect().translateExceptionIfPossible(e) : null;
     }
 
+    /** The result tells whether an entity that the sessions hold now has changed since. */
+    static BooleanSupplier watch(List<EntityManagerHolder> holders) {
+        return new ChangedSessions(holders, readStates(holders))::hasChangedStates;
+    }
+
+    private boolean hasChangedStates() {
+        Map<Object, Object[]> current = readStates(holders);
+        return states.entrySet().stream().anyMatch(state -> current.containsKey(state.getKey())
+                && !Arrays.equals(state.getValue(), current.get(state.getKey())));
+    }
+
     private static Map<Object, Object[]> readStates(List<EntityManagerHolder> holders) {
         Map<Object, Object[]> states = new IdentityHashMap<>();
         for (EntityManagerHolder holder : holders) {
@@ -112,9 +124,7 @@ record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Object[]> 
         if (holders.stream().allMatch(EntityManagerHolder::isSynchronizedWithTransaction)) {
             return;
         }
-        Map<Object, Object[]> current = readStates(holders);
-        if (states.entrySet().stream().anyMatch(state -> current.containsKey(state.getKey())
-                && !Arrays.equals(state.getValue(), current.get(state.getKey())))) {
+        if (hasChangedStates()) {
             EntityManagers.joinBound(null);
         } else {
             Warnings.SPRING.logOnce("An entity was changed before a transaction that has not used JPA, so that transaction "

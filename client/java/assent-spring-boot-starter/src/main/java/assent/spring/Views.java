@@ -1,14 +1,19 @@
 package assent.spring;
 
+import assent.client.internal.Warnings;
+import java.lang.reflect.Field;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.function.BooleanSupplier;
 import org.hibernate.FlushMode;
 import org.hibernate.Session;
+import org.hibernate.engine.spi.SessionImplementor;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.ReflectionUtils;
 
 /**
  * The entity managers of open-in-view for JTA units. {@code JpaTransactionManager} suspends them with its transaction, even after
@@ -41,8 +46,35 @@ record Views(Map<Object, EntityManagerHolder> holders) {
                 FlushMode mode = session.getHibernateFlushMode();
                 session.setHibernateFlushMode(FlushMode.MANUAL);
                 undo.add(() -> session.setHibernateFlushMode(mode));
+                stopJoining(((SessionImplementor) session).getTransactionCoordinator(), undo);
             }
         });
         return () -> undo.forEach(Runnable::run);
+    }
+
+    /** For a listener's transaction, which cannot write the changes of these entities. */
+    Runnable hideAndWatch() {
+        Runnable restore = hide();
+        if (!BootClasses.HAS_HIBERNATE || holders.isEmpty()) {
+            return restore;
+        }
+        BooleanSupplier hasChanged = ChangedSessions.watch(
+                holders.values().stream().filter(holder -> holder.getEntityManager().isOpen()).toList());
+        return () -> {
+            restore.run();
+            if (hasChanged.getAsBoolean()) {
+                Warnings.SPRING.logOnce("A listener with REQUIRES_NEW has changed an entity of the request "
+                        + "(spring.jpa.open-in-view), which its own transaction does not write. Load the entity there");
+            }
+        };
+    }
+
+    /** The scope's rollback would clear a session that has joined it. Hibernate sets this option only when it opens one. */
+    private static void stopJoining(Object coordinator, List<Runnable> undo) {
+        Field joins = ReflectionUtils.findField(coordinator.getClass(), "autoJoinTransactions", boolean.class);
+        if (joins != null && joins.trySetAccessible() && (boolean) ReflectionUtils.getField(joins, coordinator)) {
+            ReflectionUtils.setField(joins, coordinator, false);
+            undo.add(() -> ReflectionUtils.setField(joins, coordinator, true));
+        }
     }
 }
