@@ -24,7 +24,7 @@ CAUSE = "a deadlock or conflict has rolled back"
 
 
 @contextlib.contextmanager
-def hold_rival(server, own):
+def hold_rival(server, own, first="do 0"):
     """Yield a statement that deadlocks once the account `own` is locked.  The rival is heavier, and so survives."""
     other = secrets.token_hex(8)
     server.run(f"insert into account values ('{other}', 0)")
@@ -35,6 +35,7 @@ def hold_rival(server, own):
         rival.rollback()
 
     with contextlib.closing(server.connect()) as rival, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        servers.execute(rival, first)
         for _ in range(50):
             servers.execute(rival, CHANGE.format(other))
         closing = pool.submit(close_cycle)
@@ -71,22 +72,27 @@ def test_a_step_that_has_caught_a_deadlock_rolls_back(shop, client, ending):
 
 
 @pytest.mark.parametrize("kind", ["driver", "sqlalchemy", "django"])
-@pytest.mark.parametrize("commits", [False, True])
-def test_a_guarded_block_is_unfinished_only_if_it_commits_after_a_deadlock(mariadb, kind, commits):
+@pytest.mark.parametrize("kept", ["", "after", "before", "myisam"])
+def test_a_guarded_block_that_catches_a_deadlock_is_unfinished_only_if_work_stays(mariadb, kind, kept):
     async def work(handle, execute):
         block = GuardedBlock(await open_local(handle), "assent_branch", assent.Call(xid=xid, branch="01", op="action"))
         block.is_delivered = True
         async with block.run(None, True, None):
+            for sql in {"before": ["rollback", CHANGE.format(xid), "commit"], "myisam": [note]}.get(kept, ()):
+                execute(sql)
             execute(CHANGE.format(xid))
             with pytest.raises(Exception, match="Deadlock"):
                 execute(deadlock)
             execute(CHANGE.format(xid))
-            if commits:
+            if kept == "after":
                 execute("commit")
             raise KeyError
 
     mariadb.run(f"insert into account values ('{(xid := secrets.token_hex(8))}', 0)")
+    mariadb.run("create table if not exists deadlock_notes (n int) engine = MyISAM")
+    note = "insert into deadlock_notes values (1)" if kept == "myisam" else "do 0"  # InnoDB spares a sole such writer
     with contextlib.ExitStack() as stack:
+        stack.callback(mariadb.run, "drop table deadlock_notes")
         assent.Guard(key=None).create_table(handle := stack.enter_context(contextlib.closing(mariadb.connect())))
         execute = handle.cursor().execute
         if kind == "sqlalchemy":
@@ -96,7 +102,7 @@ def test_a_guarded_block_is_unfinished_only_if_it_commits_after_a_deadlock(maria
             finish((layer := stacks.Django("mysqlclient", mariadb)).open())
             stack.callback(lambda: finish(layer.close()))
             handle, execute = layer.handle, connections[layer.handle].cursor().execute
-        with hold_rival(mariadb, xid) as deadlock, pytest.raises(KeyError):
+        with hold_rival(mariadb, xid, note) as deadlock, pytest.raises(KeyError):
             run(work(handle, execute))
     states = [state for state, in mariadb.run(f"select state from assent_branch where xid = '{xid}'")]
-    assert (states, mariadb.balance(xid)) == (([-1], 1) if commits else ([], 0))
+    assert (states, mariadb.balance(xid)) == ([-1] if kept else [], int(kept in ("after", "before")))

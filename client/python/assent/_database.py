@@ -113,6 +113,7 @@ class Database:
         self.may_have_committed = False  # the application, within its block
         self.has_kept_writes = False  # in a table without transactions, or by a commit after a rollback
         self.has_aborted = False  # the server has rolled back a transaction that is not fenced
+        self._may_have_rolled_back = False  # before that, so that a commit may have followed without the guard rows
         self.deadline: float | None = None  # ends a branch's waits for locks; set it before the first statement
         self._replaced: list[tuple[object, str, object]] = []  # with what an instrumentation had put in its place
         self._is_ending = False
@@ -174,6 +175,9 @@ class Database:
     def may_have_aborted(self, error: BaseException | None) -> bool:
         """Whether the server may have ended the transaction with this error, or with one that has led to it."""
         return False
+
+    def note_statement(self, sql: str) -> None:
+        """Call it for each statement of the application."""
 
     async def note_error(self, error: BaseException) -> None:
         """Call it before the application gets the error of its statement."""

@@ -113,6 +113,7 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
         local.note_row_count(str(sql), is_write)
         if local.undone_xid and "skip locked" in str(sql).lower():
             warn_once(SKIPPED_ROWS)
+        local.database.note_statement(str(sql))
         if local.parent:  # only a refused action asks
             verb = read_start(str(sql), 32)
             local.database.may_have_committed |= bool(COMMITTING.match(verb)) or verb.startswith(("call", "end"))

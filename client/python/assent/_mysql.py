@@ -13,7 +13,7 @@ from ._errors import Error
 from ._methods import replace_method
 from ._psycopg_hooks import Precede
 from ._scope import warn_once
-from ._sql_text import strip_values
+from ._sql_text import read_start, strip_values
 
 XA_FORMAT = 1634956148
 ER_CANT_CHANGE_TX_CHARACTERISTICS = 1568
@@ -22,6 +22,7 @@ ER_SP_DOES_NOT_EXIST = 1305
 ER_XAER_RMFAIL = 1399
 ER_PROCACCESS_DENIED_ERROR = 1370
 ABORTING_ERRORS = (1213,), (1020,)  # a deadlock, and a conflict under MariaDB's innodb_snapshot_isolation
+MAY_ROLL_BACK = re.compile(r"call\b|rollback(?!\s+(?:work\s+)?to\b)")
 DUPLICATE_ERRORS = (1062,), (1180,)  # of one row, and of several in a bulk insert
 # MariaDB then loads an empty table without an undo record for each row.  The transaction keeps its savepoints.
 MAY_INSERT_IN_BULK = (
@@ -114,14 +115,19 @@ class MySql(Database):
             or self.may_have_aborted(error.__context__)
         )
 
+    def note_statement(self, sql: str) -> None:
+        self._may_have_rolled_back |= not self.has_aborted and MAY_ROLL_BACK.match(read_start(sql, 32)) is not None
+
     async def note_error(self, error: BaseException) -> None:
         if error.args[:1] in ABORTING_ERRORS and not self._xid and not self.has_aborted:
             self.has_aborted = True
             with contextlib.suppress(Exception):
+                warnings = await self._fetch("show warnings")  # a later rollback does not repeat them
+                self.has_kept_writes |= any(row[1] == ER_WARNING_NOT_COMPLETE_ROLLBACK for row in warnings)
                 await self.execute("savepoint assent_aborted")  # which no commit, in whatever form, leaves behind
 
     async def has_only_aborted(self) -> bool:
-        if self.has_aborted and not self.may_have_committed:
+        if self.has_aborted and not (self.may_have_committed or self._may_have_rolled_back):
             with contextlib.suppress(Exception):
                 await self.execute("rollback to savepoint assent_aborted")
                 return True
@@ -166,6 +172,7 @@ class MySql(Database):
 
     async def _send(self, query: Callable[..., Any], sql: str | bytes, *args: Any, **options: Any) -> Any:
         text = sql if isinstance(sql, str) else sql.decode(errors="replace")
+        self.note_statement(text)
         if self._precede is not None:
             await self._precede(text, True)
         if self._statements is not None:
