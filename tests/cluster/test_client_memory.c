@@ -347,7 +347,14 @@ static int list_prepared(void *conn, struct assent_guard_result *said,
     return ASSENT_OK;
 }
 
-static const struct xa_kind kind = {.driver = &driver,
+static void locate_database(void *conn, char out[XA_LOCATION_BYTES])
+{
+    (void)conn;
+    (void)out; /* unknown, as after an error */
+}
+
+static const struct xa_kind kind = {.locate = locate_database,
+                                    .driver = &driver,
                                     .connect = connect_database,
                                     .disconnect = disconnect_database,
                                     .prepared = list_prepared};
