@@ -16,7 +16,6 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from types import EllipsisType
 from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from ._blocking import is_blocking, make_blocking, run
@@ -50,10 +49,6 @@ EARLY_WRITE = (
 MISSED = (
     "an update has added to or subtracted from no row of {}, or has failed, but the message of its transaction is "
     "sent: check its number of rows and raise an exception, or commit the transaction in assent.outside()"
-)
-UNFLUSHED_KEY = (
-    "send() has got key=None while a new object has not been flushed.  If the key is its id, the message has no key "
-    "and no order: flush first, or omit `key`"
 )
 TRACEPARENT = re.compile(r"00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}")
 TRACESTATE = re.compile(r"[ -~]{1,512}")
@@ -129,8 +124,6 @@ class Pending:
 
 class FrameworkSender(Sender, Protocol):
     async def flush(self) -> None: ...
-
-    def has_object_without_id(self) -> bool: ...
 
     def watch_updates(self, report: Callable[[str], None]) -> None:
         """Report each UPDATE that the ORM skips for a row without a lock, in all of the open transaction."""
@@ -346,7 +339,7 @@ class AsyncOutbox(BaseOutbox):
         url: str,
         payload: object = None,
         *,
-        key: str | int | bytes | EllipsisType | None = ...,
+        key: str | int | bytes | None = None,
         **fields: Any,
     ) -> str:
         """Deliver `payload` to `url` if and only if the open transaction commits, and return the message's xid.
@@ -357,11 +350,8 @@ class AsyncOutbox(BaseOutbox):
         true.  Other keywords are further fields of a message, such as `headers`.
         """
         is_independent = fields.pop("independent", False)
-        is_key_missing, key = key is None, None if key is ... else key
         message = create_message(url, payload, key, fields)
         sender = await open_sender(transaction)
-        if is_key_missing and sender.has_object_without_id():
-            warn_once(UNFLUSHED_KEY)
         if key is not None:
             if self._unlocked != "allow":
                 sender.watch_updates(self._report_skipped_update)
