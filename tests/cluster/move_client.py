@@ -42,7 +42,8 @@ def submit_while_closed(client: Client, source: Cluster, target: Cluster) -> Non
     source.call("POST", "/transaction/begin", {"xid": "open", "timeoutMs": 0}, NAMESPACE)
     with ThreadPoolExecutor() as pool:
         moved = pool.submit(move, source, target, "--follow", "--wait", f"{PATIENCE_S}s")
-        until(lambda: source.call("GET", "/namespace/move", None, NAMESPACE)["status"] == "CLOSED", "it closes")
+        until(lambda: moved.done() or source.call("GET", "/namespace/move", None, NAMESPACE)["status"] == "CLOSED", "it closes")
+        assert not moved.done(), moved.result()
         index = source.nodes[0].read_view()["appliedIndex"]
         submitted = pool.submit(client.expect, "during", f"{OUTDATED}OK new")
         until(lambda: submitted.done() or source.nodes[0].read_view()["appliedIndex"] >= index + 3, "it is repeated")

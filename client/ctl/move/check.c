@@ -8,10 +8,12 @@
 #include "common/codec/bytes.h"
 #include "common/codec/role.h"
 
-#define MOVE_LEVEL      17
-#define SKEW_US_MAX     5000000
-#define SHOWN_NAMES_MAX 5
-#define MIB             (1024 * 1024)
+#define MOVE_LEVEL       17
+#define SKEW_US_MAX      5000000
+#define SHOWN_NAMES_MAX  5
+#define IDENTITY_WAIT_MS 10000
+#define IDENTITY_POLL_MS 50
+#define MIB              (1024 * 1024)
 
 #define ADD(list, ...) ((void)json_array_append_new(list, json_sprintf(__VA_ARGS__)))
 
@@ -166,11 +168,20 @@ static void check_resource(struct check *c, const char *name, const char *kind)
     if (!works)
         return;
     ask_resource(&c->m->source, "GET", name, "kind", &source);
-    ask_resource(&c->m->target, "GET", name, "kind", &target);
+    const bool is_identified = mover_get_text(source.data, "identity")[0] != '\0';
+    /* The target stores what its test has found only after that response. */
+    for (const int64_t until_ms = ctl_now_ms() + IDENTITY_WAIT_MS;; ctl_pause(IDENTITY_POLL_MS)) {
+        ask_resource(&c->m->target, "GET", name, "kind", &target);
+        if (!is_identified || target.code != EXIT_DONE ||
+            mover_get_text(target.data, "identity")[0] != '\0' || ctl_now_ms() >= until_ms)
+            break;
+        api_close(&target);
+    }
     if (source.code != EXIT_DONE || target.code != EXIT_DONE)
         ADD(c->problems, "resource %s cannot be compared: %s%s", name, source.message, target.message);
-    else if (mover_get_text(source.data, "identity")[0] != '\0' &&
-             !has_same_member(source.data, target.data, "identity"))
+    else if (is_identified && mover_get_text(target.data, "identity")[0] == '\0')
+        ADD(c->problems, "the target has not identified the database of resource %s", name);
+    else if (is_identified && !has_same_member(source.data, target.data, "identity"))
         ADD(c->problems, "resource %s leads to another database at the target", name);
     api_close(&source);
     api_close(&target);
