@@ -204,9 +204,9 @@ static void prepared_run(struct mariadb *m)
 #define KEPT(name) "if(@@" name " = @@global." name ", '@@" name "', quote(@@" name "))"
 
 /* Whatever the server's defaults are: texts are UTF-8, a read sees only committed rows and leaves no snapshot
- * open, COMMIT only commits, a value that does not fit is an error, and no result is cut short.  MariaDB's time
- * limit would end the wait for a replica and report success.  It fails if a statement has changed the database
- * or the role. */
+ * open, COMMIT only commits, a value that does not fit is an error, and no result is cut short.  MariaDB's
+ * time limit would end the wait for a replica and report success.  It fails if a statement has changed the
+ * database or the role. */
 static bool define_session(struct mariadb *m)
 {
     char sql[2048];

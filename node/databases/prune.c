@@ -106,8 +106,8 @@ static void write_expiry(struct databases_request *r)
     if (p->order.exclusive)
         return;
     incarnation_write(incarnation, incarnation_make(p->order.draw, 1));
-    /* A generated xid, with or without its namespace and scope; not one that merely contains it.  The libraries'
-     * markers have a `!` before it. */
+    /* A generated xid, with or without its namespace and scope; not one that merely contains it.
+     * The libraries' markers have a `!` before it. */
     text_printf(out, " and (concat('@', xid) %s '@!?%016" PRIx64 "[0-9a-f]{16}([[:cntrl:]]@[0-9a-f]{16})?$'",
                 is_postgresql(r) ? "~" : "regexp", p->order.draw);
     text_printf(out, " or ascii(right(xid, %d)) = %d", 1 + INCARNATION_DIGITS, INCARNATION_KEY_MARK);

@@ -150,8 +150,8 @@ static bool has_statements(const struct field *fields, const struct codec_node *
     return false;
 }
 
-/* Branches or steps: by their names, or as those without one are called.  Branches with statements share a place,
- * because the state machine merges those whose payloads are equal. */
+/* Branches or steps: by their names, or as those without one are called.  Branches with statements share a
+ * place, because the state machine merges those whose payloads are equal. */
 static int seal_objects(struct sealing *s, const struct field *fields, const struct codec_node *list)
 {
     for (uint32_t i = 0; i < codec_size(list); i++) {
