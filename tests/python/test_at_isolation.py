@@ -37,9 +37,10 @@ def test_a_parent_reports_that_a_nested_rollback_is_stuck(assent_client, bank, m
                 execute(bank.connections[0], f"insert into account values ('{account}', 1)")
             contextvars.Context().run(server.run, "insert into card values (%s)", [account])  # as another process
             raise KeyError
+        server.run("delete from card")  # DROP could deadlock with an attempt of the rollback
+        assert assent_client.state(parent.xid, wait=90).status == "ROLLED_BACK"
     finally:
         server.run("drop table card")
-    assert assent_client.state(parent.xid, wait=90).status == "ROLLED_BACK"
 
 
 @pytest.mark.parametrize("index", [0, 1])

@@ -30,11 +30,14 @@ def hold_rival(server, own, first="do 0"):
     server.run(f"insert into account values ('{other}', 0)")
 
     def close_cycle():
-        until(lambda: server.run(f"select 1 from information_schema.processlist where info like 'update%{other}%'"), "the wait")
+        # The list may still show the rival's last statement, although its response has arrived.
+        waiters = f"select 1 from information_schema.processlist where info like 'update%{other}%' and id <> {rival_id}"
+        until(lambda: server.run(waiters), "the wait")
         servers.execute(rival, CHANGE.format(own))
         rival.rollback()
 
     with contextlib.closing(server.connect()) as rival, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        [(rival_id,)] = servers.execute(rival, "select connection_id()")
         servers.execute(rival, first)
         for _ in range(50):
             servers.execute(rival, CHANGE.format(other))
