@@ -83,17 +83,12 @@ static void app_apply(void *data, struct raftlog_command *commands, uint32_t n, 
                                              .command = commands[i].command,
                                              .awaited = commands[i].awaited};
     }
-    bool may_renew = false;
-    for (uint32_t i = 0; i < n; i++)
-        may_renew |= command_type(commands[i].command) == COMMAND_FEATURE_LEVEL;
-    const uint64_t draw = may_renew ? sm_find_horizon(node->sm).draw : 0;
     sm_apply(node->sm, node->batch, n, index);
     for (uint32_t i = 0; i < n; i++)
         commands[i].result = node->batch[i].result;
     node->applied_index = index;
     node->applied_end = (struct event_id){sm_event_end(node->sm), UINT32_MAX};
-    if (may_renew && sm_find_horizon(node->sm).draw != draw) /* earlier ids are those of a lost cluster */
-        events_begin_after(&node->events, node->applied_end);
+    node->events.foreign = sm_get_foreign_events(node->sm);
     if (node->log == NULL)
         return; /* still opening */
     for (uint32_t i = 0; i < n; i++)

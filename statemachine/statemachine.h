@@ -49,6 +49,12 @@ void sm_set_cluster_tag(struct sm *sm, uint64_t cluster_tag);
 uint64_t sm_applied_index(const struct sm *sm);
 /* No event up to the applied index has a larger `position`, and every later one has. */
 uint64_t sm_event_end(const struct sm *sm);
+/* Positions of events from `first` to just below `end` may be those of another cluster: one that was restored
+ * into this one, or that ran at its addresses.  Empty until this process has applied the cluster's draw. */
+struct sm_event_range {
+    uint64_t first, end;
+};
+struct sm_event_range sm_get_foreign_events(const struct sm *sm);
 /* Time of the last applied command, microseconds since 1970. */
 int64_t sm_time_us(const struct sm *sm);
 /* The same as wall time: what the leader's clock showed. */

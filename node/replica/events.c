@@ -85,8 +85,7 @@ static struct event_record *take_first(struct events *es)
 {
     struct event_record **slot = &es->ring[es->first % es->kept], *r = *slot;
     es->bytes -= r->size;
-    if (event_id_compare(event_id_of(&r->event), es->floor) > 0) /* a restore may have raised it */
-        es->floor = event_id_of(&r->event);
+    es->floor = event_id_of(&r->event);
     *slot = NULL;
     es->first++;
     return r;
@@ -178,9 +177,18 @@ void events_begin_after(struct events *es, struct event_id end)
     es->floor = end;
 }
 
+struct event_id events_find_covered(const struct events *es, struct event_id id)
+{
+    if (event_id_compare(id, es->floor) < 0)
+        id = es->floor;
+    if (id.position >= es->foreign.first && id.position < es->foreign.end)
+        id = (struct event_id){es->foreign.end, UINT32_MAX};
+    return id;
+}
+
 bool events_cover(const struct events *es, struct event_id id)
 {
-    return event_id_compare(id, es->floor) >= 0;
+    return event_id_compare(id, events_find_covered(es, id)) == 0;
 }
 
 uint64_t events_after(const struct events *es, struct event_id id)

@@ -55,6 +55,7 @@ struct event_listener {
 struct event_record;
 
 struct events {
+    struct sm_event_range foreign; /* who has seen one of these ids has followed another history */
     /* private */
     struct event_record **ring; /* record of sequence s at s % kept */
     uint64_t kept;
@@ -77,7 +78,7 @@ void events_record(void *events, const struct sm_event *event);
 /* The state was replaced by one that includes entry `index`: what happened in between is
  * not known. */
 void events_gap(struct events *es, uint64_t index);
-/* After events_init(), events_gap() and a restore: the last id that may have been given before. */
+/* After events_init() and events_gap(): the last id that may have been given before. */
 void events_begin_after(struct events *es, struct event_id end);
 /* Is there something to tell?  Then events_turn() is wanted. */
 bool events_pending(const struct events *es);
@@ -93,6 +94,8 @@ void events_unlisten(struct events *es, struct event_listener *l);
 
 /* Are all events after `id` here, as far as this node has applied?  A later id than all is. */
 bool events_cover(const struct events *es, struct event_id id);
+/* The first id from `id` on for which that holds. */
+struct event_id events_find_covered(const struct events *es, struct event_id id);
 /* Sequence of the first event after `id`: events_end() when there is none yet. */
 uint64_t events_after(const struct events *es, struct event_id id);
 uint64_t events_end(const struct events *es);

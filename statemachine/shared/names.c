@@ -125,6 +125,9 @@ void names_take(struct apply *a)
         names_set_lost(a->txn, true);
     if (n->draw != 0 && a->level >= LEVEL_CLUSTER_IDENTITY)
         keep_identity(a);
+    /* Before its first draw, a cluster has given out positions of its log, which stay valid. */
+    a->sm->foreign_events =
+        (struct sm_event_range){n->draw == 0 ? a->position : 0, (uint64_t)a->now_us + n->ahead_us};
     n->draw = draw;
     n->cluster = cluster;
     n->incarnation = incarnation;

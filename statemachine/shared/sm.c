@@ -37,6 +37,11 @@ uint64_t sm_event_end(const struct sm *sm)
     return names_token(&sm->names, position, sm->place.time_us);
 }
 
+struct sm_event_range sm_get_foreign_events(const struct sm *sm)
+{
+    return sm->foreign_events;
+}
+
 int64_t sm_time_us(const struct sm *sm)
 {
     return sm->place.time_us;

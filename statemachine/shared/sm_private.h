@@ -16,6 +16,7 @@ struct sm {
     uint64_t cluster_tag;
     uint32_t level; /* feature level */
     struct names names;
+    struct sm_event_range foreign_events;
     struct timers timers;
     struct wall wall;
     bool marking;    /* transactions/doubt.h */

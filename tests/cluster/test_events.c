@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "cluster_case.h"
+#include "include/assent/types.h"
 
 #define BEFORE 20 /* transactions before the leader dies */
 #define AFTER  20 /* and after it */
@@ -139,9 +140,31 @@ static void nothing_is_lost_or_doubled_over_the_death_of_the_leader(void **state
     passed = true;
 }
 
+/* A stream that opens before the first leader's first command gets such an id. */
+static void the_id_of_an_empty_cluster_stays_valid(void **state)
+{
+    (void)state;
+    static struct follower early, foreign;
+    char id[64], seen[256] = "";
+    struct cluster_node *leader = cluster_leader(&c);
+    assert_non_null(leader);
+    transact(0, 1);
+    snprintf(id, sizeof id, "%llu.%u", (unsigned long long)assent_position(2, 0) - 1, UINT32_MAX);
+    follow(&early, leader, id);
+    read_until(&early, "\"status\":\"COMMITTED\"");
+    take_ids(&early, seen, sizeof seen, NULL);
+    follow(&foreign, leader, "1700000000000000.0"); /* of a former cluster at this address */
+    read_until(&foreign, "\"status\":\"COMMITTED\"");
+    assert_true(has(&foreign, "event: gap"));
+    close(early.fd);
+    close(foreign.fd);
+    passed = true;
+}
+
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(the_id_of_an_empty_cluster_stays_valid, cluster_up, cluster_down),
         cmocka_unit_test_setup_teardown(nothing_is_lost_or_doubled_over_the_death_of_the_leader, cluster_up,
                                         cluster_down),
     };

@@ -125,11 +125,11 @@ static void put_event(struct text *out, const struct sm_event *e)
     text_printf(out, ",\"timeMs\":%lld}\n\n", (long long)(e->time_us / 1000));
 }
 
-/* Behind `from` the stream is whole again: a reader may come back with this id. */
+/* The gap has the first id from `from` on with which a reader may come back. */
 static void put_gap(struct stream *s, struct event_id from, const char *reason)
 {
     char id[EVENT_ID_TEXT_MAX];
-    event_id_text(from, id);
+    event_id_text(events_find_covered(&s->streams->node->events, from), id);
     text_printf(&s->out,
                 "id: %s\nevent: gap\ndata: {\"id\":\"%s\",\"reason\":\"%s\",\"message\":\"events were "
                 "lost; list the transactions anew\"}\n\n",
@@ -262,7 +262,7 @@ static void on_proof(struct read_wait *wait, int status)
     if (status != ASSENT_OK || s->ended || (is_given && events_cover(&node->events, s->after)))
         return;
     s->after = is_given ? s->after : last;
-    put_gap(s, is_given ? node->events.floor : last, "unknown id");
+    put_gap(s, s->after, "unknown id");
     wake(s);
 }
 
@@ -360,7 +360,7 @@ static void place(struct stream *s, bool resumed, struct event_id after)
     }
     text_cstr(&s->out, "retry: 1000\n\n");
     if (!events_cover(es, after))
-        put_gap(s, es->floor, "too old");
+        put_gap(s, after, "too old");
     else if (event_id_compare(after, last) > 0)
         ask_proof(s);
 }

@@ -124,6 +124,20 @@ static void the_ring_forgets_the_oldest_and_knows_what_it_covers(void **state)
     events_close(&es);
 }
 
+static void the_ids_of_another_cluster_are_not_covered(void **state)
+{
+    struct events es;
+    (void)state;
+    events_init(&es, KEPT, 9);
+    es.foreign = (struct sm_event_range){assent_position(11, 0), assent_position(50, 0)};
+    const struct event_id foreign = {assent_position(20, 0), 0};
+    assert_true(events_cover(&es, event_id_end(10)));
+    assert_false(events_cover(&es, foreign));
+    assert_int_equal(events_find_covered(&es, foreign).position, es.foreign.end);
+    assert_true(events_cover(&es, events_find_covered(&es, foreign)));
+    events_close(&es);
+}
+
 /* An event of a full ring may take the memory of the oldest one. */
 static void events_of_all_sizes_follow_each_other(void **state)
 {
@@ -240,6 +254,7 @@ int main(void)
         cmocka_unit_test(ids_are_ordered_and_round_trip_as_text),
         cmocka_unit_test(a_listener_is_told_what_happens_after_it_came_and_in_the_turn_only),
         cmocka_unit_test(the_ring_forgets_the_oldest_and_knows_what_it_covers),
+        cmocka_unit_test(the_ids_of_another_cluster_are_not_covered),
         cmocka_unit_test(events_of_all_sizes_follow_each_other),
         cmocka_unit_test(memory_is_bounded_by_bytes_too),
         cmocka_unit_test(who_was_overtaken_in_one_batch_is_told_of_a_gap),
