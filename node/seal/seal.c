@@ -268,20 +268,6 @@ void seal_read_place(struct assent_bytes text, uint8_t place[SEAL_PLACE_BYTES])
         memcpy(place, decoded, SEAL_PLACE_BYTES);
 }
 
-uint32_t seal_find_missing_key(const struct seal *seal, struct assent_bytes bytes)
-{
-    const uint8_t *end = bytes.base + bytes.size;
-    for (const uint8_t *at = bytes.base; (at = memmem(at, (size_t)(end - at), SEAL_MARK, MARK_SIZE)) != NULL;
-         at++) {
-        uint32_t number = 0;
-        bool bound;
-        if (head_read((struct assent_bytes){at, (size_t)(end - at)}, &number, &bound) > 0 &&
-            (seal == NULL || key_find(atomic_load(&seal->keys), number) == NULL))
-            return number;
-    }
-    return 0;
-}
-
 enum seal_answer seal_untext(const struct seal *seal, struct assent_bytes ns, struct assent_bytes text,
                              uint8_t *out, size_t *out_size, uint32_t *number)
 {

@@ -63,10 +63,6 @@ size_t seal_text(const struct seal *seal, struct seal_form form, struct assent_b
 /* Copies the place of a sealed text, and leaves `place` unchanged for any other text. */
 void seal_read_place(struct assent_bytes text, uint8_t place[SEAL_PLACE_BYTES]);
 
-/* The number of a key that a sealed text within `bytes` needs, and `seal` lacks; 0: none.  `seal` may be
- * NULL. */
-uint32_t seal_find_missing_key(const struct seal *seal, struct assent_bytes bytes);
-
 enum seal_answer {
     SEAL_IS_NONE, /* not a sealed text */
     SEAL_OPENED,

@@ -22,8 +22,8 @@ static struct assent_bytes cstr_bytes(const char *text)
     return (struct assent_bytes){(const uint8_t *)text, strlen(text)};
 }
 
-static bool open_one(const struct seal *seal, struct assent_bytes ns, struct codec_arena *arena,
-                     const struct codec_node *n, bool header);
+static uint32_t open_one(const struct seal *seal, struct assent_bytes ns, struct codec_arena *arena,
+                         const struct codec_node *n, bool header);
 
 /* ---- sealing ---- */
 
@@ -74,7 +74,7 @@ static bool reopen(struct sealing *s, const struct codec_node *n, bool as_text,
     if (codec_kind(n) == CODEC_JSON && text.size > 0) /* a string: without its first quote */
         text = (struct assent_bytes){text.base + 1, text.size - 1};
     seal_read_place(text, place);
-    return open_one(s->seal, s->ns, &s->arena, n, as_text);
+    return open_one(s->seal, s->ns, &s->arena, n, as_text) == 0;
 }
 
 /* `json`: only JSON may stand there, so it becomes a string. */
@@ -276,10 +276,9 @@ bool seal_has_mark(struct assent_bytes bytes)
 /* These commands store what an operator has read and edited. */
 static bool has_placeholder(struct assent_bytes bytes)
 {
-    static const char member[] = "\"sealedWithKey\":";
     const uint32_t type = command_type(bytes);
     return (type == COMMAND_BUSINESS_PUT || type == COMMAND_TXN_CORRECT) &&
-           memmem(bytes.base, bytes.size, member, sizeof member - 1) != NULL;
+           bytes_contain(bytes, "\"sealedWithKey\":");
 }
 
 int seal_command(const struct seal *seal, uint32_t level, struct assent_bytes *bytes, void **memory,
@@ -333,9 +332,9 @@ static enum codec_kind kind_of(struct assent_bytes text)
     return text_is_json(text) ? CODEC_JSON : text_is_utf8(text) ? CODEC_TEXT : CODEC_BIN;
 }
 
-/* False: it is sealed and does not open; a placeholder has replaced it. */
-static bool open_one(const struct seal *seal, struct assent_bytes ns, struct codec_arena *arena,
-                     const struct codec_node *n, bool header)
+/* Not 0: it is sealed with this key and does not open; a placeholder has replaced it. */
+static uint32_t open_one(const struct seal *seal, struct assent_bytes ns, struct codec_arena *arena,
+                         const struct codec_node *n, bool header)
 {
     struct assent_bytes text = codec_as_bytes(n);
     char instead[48];
@@ -343,11 +342,11 @@ static bool open_one(const struct seal *seal, struct assent_bytes ns, struct cod
     size_t size = 0;
     if (codec_kind(n) == CODEC_JSON) { /* a string: without its quotes */
         if (text.size < 2 || text.base[0] != '"')
-            return true;
+            return 0;
         text = (struct assent_bytes){text.base + 1, text.size - 2};
     }
     if (text.size < sizeof(SEAL_MARK) || memcmp(text.base, SEAL_MARK, sizeof(SEAL_MARK) - 1) != 0)
-        return true;
+        return 0;
     uint8_t *plain = malloc(text.size);
     assert(plain != NULL);
     enum seal_answer answer = seal_untext(seal, ns, text, plain, &size, &key);
@@ -359,7 +358,7 @@ static bool open_one(const struct seal *seal, struct assent_bytes ns, struct cod
     }
     codec_replace(arena, n, header ? CODEC_TEXT : kind_of(opened), opened);
     free(plain);
-    return answer == SEAL_OPENED;
+    return answer == SEAL_OPENED ? 0 : key != 0 ? key : UINT32_MAX;
 }
 
 /* The keys under which results show secret fields, apart from "headers".  Other texts may repeat what the
@@ -373,12 +372,18 @@ static bool is_secret_key(struct assent_bytes key)
     return false;
 }
 
-/* The recursion is as deep as a parsed tree may be. */
-void seal_open_tree(const struct seal *seal, struct assent_bytes ns, struct codec_arena *arena,
-                    const struct codec_node *tree)
+static void keep_first(uint32_t *first, uint32_t key)
 {
+    *first = *first != 0 ? *first : key;
+}
+
+/* The recursion is as deep as a parsed tree may be. */
+uint32_t seal_open_tree(const struct seal *seal, struct assent_bytes ns, struct codec_arena *arena,
+                        const struct codec_node *tree)
+{
+    uint32_t lacking = 0;
     for (uint32_t i = 0; codec_kind(tree) == CODEC_LIST && i < codec_size(tree); i++)
-        seal_open_tree(seal, ns, arena, codec_at(tree, i));
+        keep_first(&lacking, seal_open_tree(seal, ns, arena, codec_at(tree, i)));
     for (uint32_t i = 0; codec_kind(tree) == CODEC_MAP && i < codec_size(tree); i++) {
         const struct assent_bytes key = codec_as_bytes(codec_key_at(tree, i));
         const struct codec_node *value = codec_value_at(tree, i);
@@ -386,18 +391,19 @@ void seal_open_tree(const struct seal *seal, struct assent_bytes ns, struct code
         const bool headers = bytes_equal(key, bytes_of("headers"));
         if (kind == CODEC_MAP && (headers || bytes_equal(key, bytes_of("results"))))
             for (uint32_t k = 0; k < codec_size(value); k++)
-                (void)open_one(seal, ns, arena, codec_value_at(value, k), headers);
+                keep_first(&lacking, open_one(seal, ns, arena, codec_value_at(value, k), headers));
         else if (kind == CODEC_MAP || kind == CODEC_LIST)
-            seal_open_tree(seal, ns, arena, value);
+            keep_first(&lacking, seal_open_tree(seal, ns, arena, value));
         else if ((kind == CODEC_TEXT || kind == CODEC_JSON) && is_secret_key(key))
-            (void)open_one(seal, ns, arena, value, false);
+            keep_first(&lacking, open_one(seal, ns, arena, value, false));
         else if (bytes_equal(key, bytes_of("payloadBase64")) || bytes_equal(key, bytes_of("keyBase64")))
-            (void)open_one(seal, ns, arena, value, true);
+            keep_first(&lacking, open_one(seal, ns, arena, value, true));
     }
+    return lacking;
 }
 
 bool seal_open_value(const struct seal *seal, struct assent_bytes ns, struct assent_bytes bytes,
-                     struct codec_writer *w)
+                     struct codec_writer *w, uint32_t *lacking)
 {
     struct codec_arena arena;
     if (!seal_has_mark(bytes))
@@ -405,7 +411,7 @@ bool seal_open_value(const struct seal *seal, struct assent_bytes ns, struct ass
     codec_arena_init(&arena);
     const struct codec_node *tree = codec_parse(&arena, bytes);
     if (tree != NULL) {
-        seal_open_tree(seal, ns, &arena, tree);
+        *lacking = seal_open_tree(seal, ns, &arena, tree);
         codec_value(w, tree);
     }
     codec_arena_close(&arena);

@@ -33,15 +33,17 @@ size_t seal_field(const struct seal *seal, struct assent_bytes stored_xid, struc
                   const char *field, struct assent_bytes text, char *out);
 
 /* Open the secret fields of a result of the namespace `ns`, in a tree of the arena.  One whose key this node
- * lacks is replaced by {"sealedWithKey": <number>}; in a header that is a text. */
-void seal_open_tree(const struct seal *seal, struct assent_bytes ns, struct codec_arena *arena,
-                    const struct codec_node *tree);
+ * lacks is replaced by {"sealedWithKey": <number>}; in a header that is a text.  Returns the number of the first
+ * key that is missing or has another content, or 0. */
+uint32_t seal_open_tree(const struct seal *seal, struct assent_bytes ns, struct codec_arena *arena,
+                        const struct codec_node *tree);
 
 /* Does a text in these bytes look like a sealed one? */
 bool seal_has_mark(struct assent_bytes bytes);
 
-/* As seal_open_tree(), for an encoded result.  False: there is nothing sealed in it; true: the writer has it. */
+/* As seal_open_tree(), for an encoded result.  False: there is nothing sealed in it; true: the writer has it,
+ * and `*lacking` is set. */
 bool seal_open_value(const struct seal *seal, struct assent_bytes ns, struct assent_bytes bytes,
-                     struct codec_writer *w);
+                     struct codec_writer *w, uint32_t *lacking);
 
 #endif /* NODE_SEAL_COMMAND_H */

@@ -56,9 +56,9 @@ class World(Cluster):
         self.url, self.sealed, self.keys = url, sealed, f"{self.folder}/keys"
         self.write_keys(1)
 
-    def write_keys(self, *numbers):
+    def write_keys(self, *numbers, offset=0):
         with open(os.open(self.keys + ".new", os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as file:
-            file.writelines(f"{n} {f'{n:02x}' * 64}\n" for n in numbers)
+            file.writelines(f"{n} {f'{n + offset:02x}' * 64}\n" for n in numbers)
         os.rename(self.keys + ".new", self.keys)
 
     def log(self):
@@ -259,11 +259,33 @@ def results_are_encrypted_and_survive_a_new_key(w):
     equal(got("rotated", "charge", "compensate")["result"], PAYMENT)
 
 
+def a_replaced_key_gives_no_placeholder_as_a_result(w):
+    def restart(offset):
+        w.nodes[0].stop()
+        w.write_keys(1, 2, offset=offset)
+        w.nodes[0].start()
+        w.nodes[0].await_ready()
+
+    if not w.sealed:
+        return
+    count = 8  # the response is large enough for the worker thread
+    Participant.script["/large"] = 200, json.dumps("x" * 40000).encode()
+    w.saga("large", *(w.step(f"s{n}", "/large", keepResult=True) for n in range(count)))
+    equal(len(w.wait("large", "COMMITTED")["results"]), count)
+    restart(7)
+    for xid in "async", "large":
+        status, response = w.request("GET", f"/api/v1/transaction/status/{xid}")
+        assert status == 504 and "another key under that number" in str(response), response
+    restart(0)
+    equal(w.api("GET", "/transaction/status/async")["results"], {"charge": PAYMENT})
+
+
 TESTS = [a_saga_passes_a_result_on, every_kind_of_response_has_a_form,
          a_compensation_gets_a_late_response_and_is_told_of_a_lost_one, tcc_passes_results_whoever_tries,
          an_acknowledgement_brings_the_result, an_unreadable_response_is_not_a_success,
          json_rpc_has_results_and_errors, a_stack_trace_stays_text,
-         dtm_callers_get_the_reason_as_dtm_gives_it, results_are_encrypted_and_survive_a_new_key]
+         dtm_callers_get_the_reason_as_dtm_gives_it, results_are_encrypted_and_survive_a_new_key,
+         a_replaced_key_gives_no_placeholder_as_a_result]
 
 
 def main():

@@ -69,7 +69,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     open_behind_the_mark(data, size);
     seal_and_open(data, size);
     codec_writer_init(&w);
-    if (size > 0 && seal_open_value(keys(), ns, (struct assent_bytes){data, size}, &w))
+    uint32_t lacking;
+    if (size > 0 && seal_open_value(keys(), ns, (struct assent_bytes){data, size}, &w, &lacking))
         assert(codec_skip(codec_written(&w)) == codec_written(&w).size);
     codec_writer_close(&w);
     return 0;

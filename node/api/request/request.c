@@ -78,12 +78,16 @@ void request_render(struct request *r, const struct codec_node *data)
 }
 
 /* A large answer is the worker's: until it is written, the request is in no list and nobody ends it. */
+static bool render_later(struct request *r)
+{
+    if (r->result.size <= REQUEST_RESULT_BYTES_LARGE || !request_render_later(r))
+        return false;
+    unlist(r->node->requests, r);
+    return true;
+}
+
 static void render(struct request *r, const struct codec_node *data)
 {
-    if (r->result.size > REQUEST_RESULT_BYTES_LARGE && request_render_later(r)) {
-        unlist(r->node->requests, r);
-        return;
-    }
     request_render(r, data);
     request_move(r, REQUEST_DONE);
 }
@@ -105,7 +109,8 @@ static void face_ended(struct request *r, int code, const struct codec_node *dat
         request_move(r, REQUEST_WATCHING);
         break;
     case REQUEST_RENDER:
-        render(r, data);
+        if (!render_later(r))
+            render(r, data);
         break;
     }
 }
@@ -145,23 +150,21 @@ static void answer_result(struct request *r, struct assent_bytes bytes)
         answer_error(r, result.code, result.detail);
         return;
     }
-    const int status = request_check_result(r, bytes);
-    if (status != ASSENT_OK) {
-        answer_error(r, status, bytes_of(r->tools.why));
-        return;
-    }
     if (r->face == NULL && request_look_on(r, result.data)) {
         request_move(r, REQUEST_START);
         start(r);
         return;
     }
-    if (r->face != NULL || bytes.size <= REQUEST_RESULT_BYTES_LARGE) /* else the worker does it */
-        request_open_result(r, bytes, &r->node->requests->arena, result.data);
-    if (r->face != NULL) {
-        face_ended(r, ASSENT_OK, result.data, nothing);
+    if (r->face == NULL && render_later(r))
         return;
-    }
-    render(r, result.data);
+    char why[ARGUMENT_WHY_MAX];
+    const int status = request_open_result(r, bytes, &r->node->requests->arena, result.data, why);
+    if (status != ASSENT_OK)
+        answer_error(r, status, bytes_of(why));
+    else if (r->face != NULL)
+        face_ended(r, ASSENT_OK, result.data, nothing);
+    else
+        render(r, result.data);
 }
 
 /* The leader performs it: say where that is. */

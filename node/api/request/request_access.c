@@ -6,7 +6,6 @@
 
 #include "node/api/request/request.h"
 #include "node/replica/context.h"
-#include "node/seal/seal_command.h"
 #include "node/security/access/access.h"
 #include "statemachine/quota.h"
 
@@ -63,13 +62,13 @@ struct request_reader request_make_reader(const struct node *node, const struct 
     return reader;
 }
 
-int request_check_keys(const struct request_reader *reader, struct assent_bytes result, char *why,
-                       size_t why_size)
+int request_check_keys(const struct request_reader *reader, uint32_t lacking, char *why, size_t why_size)
 {
-    const uint32_t key =
-        reader->acts && seal_has_mark(result) ? seal_find_missing_key(reader->keys, result) : 0;
-    if (key == 0)
+    if (lacking == 0 || !reader->acts)
         return ASSENT_OK;
-    snprintf(why, why_size, "this node cannot decrypt the response: it lacks key %u (seal-key-file)", key);
+    snprintf(why, why_size,
+             "this node cannot decrypt the response: it lacks key %u, or has another key under that number "
+             "(seal-key-file)",
+             lacking);
     return ASSENT_UNKNOWN_OUTCOME;
 }

@@ -4,6 +4,7 @@
  * Meanwhile the request belongs to the worker alone.  It is in no list and does not time out. */
 #include <stdlib.h>
 
+#include "common/codec/bytes.h"
 #include "node/api/request/request_private.h"
 #include "node/replica/context.h"
 
@@ -24,8 +25,14 @@ static void render(struct worker_job *job)
     codec_arena_init(&arena);
     bool good = result_decode(&arena, (struct assent_bytes){d->result, d->size}, &result);
     assert(good); /* it was, on the loop */
-    request_open_result(d->request, (struct assent_bytes){d->result, d->size}, &arena, result.data);
-    request_render(d->request, result.data);
+    struct request *r = d->request;
+    char why[ARGUMENT_WHY_MAX];
+    const int status =
+        request_open_result(r, (struct assent_bytes){d->result, d->size}, &arena, result.data, why);
+    if (status == ASSENT_OK || r->face != NULL) /* an adapter's result was checked on the loop */
+        request_render(r, result.data);
+    else
+        r->format->write_error(&r->response, status, bytes_of(why));
     codec_arena_close(&arena);
 }
 

@@ -13,11 +13,9 @@ static const struct assent_bytes nothing = {NULL, 0};
 /* Seal the command in the next form that an earlier attempt may have had: with the previous key, or with
  * the other binding to its namespace.  False: no form is left. */
 bool request_reseal(struct request *r);
-/* Decrypt the secret fields of the result, if the caller may read them. */
-void request_open_result(const struct request *r, struct assent_bytes bytes, struct codec_arena *arena,
-                         const struct codec_node *data);
-/* As request_check_keys(); the sentence is in `r->tools.why`. */
-int request_check_result(struct request *r, struct assent_bytes bytes);
+/* Decrypt the secret fields of the result, if the caller may read them.  Fails as request_check_keys(). */
+int request_open_result(const struct request *r, struct assent_bytes bytes, struct codec_arena *arena,
+                        const struct codec_node *data, char why[ARGUMENT_WHY_MAX]);
 
 /* ---- request_page.c ---- */
 

@@ -45,28 +45,16 @@ int request_step(struct request *r, enum route_kind kind, struct assent_bytes by
     return status;
 }
 
-static struct request_reader make_reader(const struct request *r)
-{
-    return request_make_reader(r->node, &r->principal, (struct assent_bytes){r->bytes, r->bytes_size},
-                               r->kind == ROUTE_QUERY);
-}
-
-int request_check_result(struct request *r, struct assent_bytes bytes)
-{
-    if (r->kind == ROUTE_LEADER || !seal_has_mark(bytes))
-        return ASSENT_OK;
-    const struct request_reader reader = make_reader(r);
-    return request_check_keys(&reader, bytes, r->tools.why, ARGUMENT_WHY_MAX);
-}
-
-void request_open_result(const struct request *r, struct assent_bytes bytes, struct codec_arena *arena,
-                         const struct codec_node *data)
+int request_open_result(const struct request *r, struct assent_bytes bytes, struct codec_arena *arena,
+                        const struct codec_node *data, char why[ARGUMENT_WHY_MAX])
 {
     mask_tree(arena, data);
     if (r->kind == ROUTE_LEADER || !seal_has_mark(bytes))
-        return;
-    const struct request_reader reader = make_reader(r);
-    seal_open_tree(reader.keys, bytes_of(reader.ns), arena, data);
+        return ASSENT_OK;
+    const struct request_reader reader = request_make_reader(
+        r->node, &r->principal, (struct assent_bytes){r->bytes, r->bytes_size}, r->kind == ROUTE_QUERY);
+    return request_check_keys(&reader, seal_open_tree(reader.keys, bytes_of(reader.ns), arena, data), why,
+                              ARGUMENT_WHY_MAX);
 }
 
 bool request_reseal(struct request *r)

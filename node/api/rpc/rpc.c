@@ -148,6 +148,7 @@ static void gone(struct tcp_door *door)
     codec_arena_close(&rpc->frame_arena);
     codec_arena_close(&rpc->command_arena);
     codec_writer_close(&rpc->masked);
+    codec_writer_close(&rpc->opened);
     free(rpc);
 }
 
@@ -182,6 +183,7 @@ int rpc_open(struct rpc **out, struct node *node, char *err, size_t err_size)
     codec_arena_init(&rpc->frame_arena);
     codec_arena_init(&rpc->command_arena);
     codec_writer_init(&rpc->masked);
+    codec_writer_init(&rpc->opened);
     int status = tcp_door_open(&rpc->door, &node->config->rpc, err, err_size);
     if (status != ASSENT_OK)
         tcp_door_close(&rpc->door);

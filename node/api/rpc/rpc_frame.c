@@ -101,8 +101,16 @@ static void put_result(struct rpc_connection *c, uint64_t id, uint64_t index, ui
         put_failed(c, id, ASSENT_TOO_LARGE, "the response exceeds a frame; ask for fewer rows");
         return;
     }
-    char why[128];
-    const int status = request_check_keys(reader, result, why, sizeof why);
+    struct codec_writer *masked = &c->rpc->masked, *opened = &c->rpc->opened;
+    codec_writer_reset(masked);
+    codec_writer_reset(opened);
+    if (mask_result(result, masked))
+        result = codec_written(masked);
+    uint32_t lacking = 0;
+    if (seal_open_value(reader->keys, bytes_of(reader->ns), result, opened, &lacking))
+        result = codec_written(opened);
+    char why[160];
+    const int status = request_check_keys(reader, lacking, why, sizeof why);
     if (status != ASSENT_OK) {
         put_failed(c, id, status, why);
         return;
@@ -113,12 +121,7 @@ static void put_result(struct rpc_connection *c, uint64_t id, uint64_t index, ui
     size_t mark = frame_open(w, FRAME_RESULT, id, 3);
     codec_uint(w, index);
     codec_uint(w, term);
-    struct codec_writer *masked = &c->rpc->masked;
-    codec_writer_reset(masked);
-    if (mask_result(result, masked))
-        result = codec_written(masked);
-    if (!seal_open_value(reader->keys, bytes_of(reader->ns), result, w))
-        codec_raw(w, result);
+    codec_raw(w, result);
     frame_close(w, mark);
 }
 

@@ -60,6 +60,7 @@ struct rpc {
     struct rpc_call *spare;
     struct codec_arena frame_arena, command_arena;
     struct codec_writer masked; /* a result without its credentials */
+    struct codec_writer opened; /* and with its values decrypted */
     struct rpc_metrics metrics; /* without what the door counts */
 };
 

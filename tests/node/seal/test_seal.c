@@ -105,8 +105,6 @@ static void the_newest_key_seals_and_all_open(void **state)
     assert_int_equal(seal_untext(seal, shop, first, plain, &size, &key), SEAL_OPENED);
     assert_memory_equal(plain, SECRET, size);
     assert_int_equal(seal_untext(seal, shop, second, plain, &size, &key), SEAL_OPENED);
-    assert_int_equal(seal_find_missing_key(seal, second), 0);
-    assert_int_equal(seal_find_missing_key(NULL, second), 8);
     write_file("2 " KEY_ONE "\n7 " KEY_ONE "\n8 " KEY_ONE);
     assert_false(seal_reload(seal, false, err, sizeof err));
     assert_non_null(strstr(err, "key 7 has changed"));
@@ -191,8 +189,10 @@ static void only_secret_fields_of_a_result_are_opened(void **state)
         codec_list(&w, 1);
         codec_map(&w, 1);
         codec_pair_cstr(&w, rows[i].key, sealed);
+        uint32_t lacking;
         assert_true(seal_open_value(rows[i].has_keys ? seal : NULL, bytes_of(rows[i].ns), codec_written(&w),
-                                    &opened));
+                                    &opened, &lacking));
+        assert_int_equal(lacking, strstr(rows[i].shown, "sealedWithKey") != NULL);
         const struct assent_bytes shown = codec_written(&opened);
         if (memmem(shown.base, shown.size, rows[i].shown, strlen(rows[i].shown)) == NULL)
             fail_msg("row %zu", i);
