@@ -95,7 +95,8 @@ static int inspect_branch(struct commit_check *check, struct sm_work *work)
         return ASSENT_NOMEM;
     struct assent_bytes ns;
     (void)sm_work_xid(work, &ns);
-    if (seal_untext(node->seal, ns, work->payload, payload, &size, &key) != SEAL_IS_NONE)
+    /* Without its key, the inspection fails like one of an unreachable database. */
+    if (seal_untext(node->seal, ns, work->payload, payload, &size, &key) == SEAL_OPENED)
         work->payload = (struct assent_bytes){payload, size};
     snprintf(check->branch, sizeof check->branch, "branch %.*s at %.*s", (int)work->branch.size,
              (const char *)work->branch.base, (int)work->url.size, (const char *)work->url.base);

@@ -210,6 +210,7 @@ static struct inspection inspect(const struct branch *b, uint32_t timeout_ms)
     struct inspection i = {.got.done = false};
     const struct sm_work work = {.xid = bytes_of(b->xid),
                                  .branch = bytes_of(b->branch),
+                                 .payload = bytes_of(b->payload != NULL ? b->payload : ""),
                                  .url = bytes_of(b->at ? "at://bank" : "xa://bank")};
     uv_update_time(&world_loop);
     assert_non_null(databases_inspect(world_db, &work, timeout_ms, on_inspected, &i));
@@ -223,6 +224,15 @@ static void expect_unfinishable(const struct branch *b, const char *why)
     assert_int_equal(i.evidence, DATABASES_UNFINISHABLE);
     if (strstr(i.got.error, why) == NULL)
         fail_msg("%s", i.got.error);
+}
+
+static void a_payload_without_its_key_proves_nothing(void **state)
+{
+    const struct branch b = {.xid = "keyless", .branch = "debit", .payload = SEALED_MARK "2n:AAAA"};
+    (void)state;
+    const struct inspection i = inspect(&b, 20000);
+    assert_int_equal(i.got.outcome, SM_OUTCOME_ERROR);
+    assert_non_null(strstr(i.got.error, "cannot decrypt"));
 }
 
 static void a_branch_of_another_role_or_database_is_no_vote(void **state)
@@ -508,6 +518,7 @@ int main(void)
         cmocka_unit_test(an_ok_without_a_row_or_the_process_list_is_unverified),
         cmocka_unit_test(a_lost_commit_is_repeated_until_the_server_shows_the_branch_again),
         cmocka_unit_test(a_branch_of_another_role_or_database_is_no_vote),
+        cmocka_unit_test(a_payload_without_its_key_proves_nothing),
         cmocka_unit_test(the_servers_defaults_do_not_change_the_session),
         cmocka_unit_test(a_state_that_is_only_visible_does_not_count),
         cmocka_unit_test(a_prepare_that_does_not_wait_for_the_replica_gets_a_barrier),
