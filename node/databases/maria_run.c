@@ -202,6 +202,7 @@ static void prepared_run(struct mariadb *m)
 
 #define LOGIN      "sha2(concat_ws('/', hex(database()), hex(current_role())), 256)"
 #define KEPT(name) "if(@@" name " = @@global." name ", '@@" name "', quote(@@" name "))"
+#define COLLATION  "if(@@character_set_connection = 'utf8mb4', @@collation_connection, 'utf8mb4_general_ci')"
 
 /* Whatever the server's defaults are: texts are UTF-8, a read sees only committed rows and leaves no snapshot
  * open, COMMIT only commits, a value that does not fit is an error, and no result is cut short.  MariaDB's
@@ -227,10 +228,7 @@ static bool define_session(struct mariadb *m)
 bool maria_open_session(struct mariadb *m)
 {
     static const char sql[] =
-        "select quote(" LOGIN
-        "), " KEPT("time_zone") ", " KEPT("sql_mode") ", "
-                                                      "if(@@character_set_connection = 'utf8mb4', "
-                                                      "@@collation_connection, 'utf8mb4_general_ci')";
+        "select quote(" LOGIN "), " KEPT("time_zone") ", " KEPT("sql_mode") ", " COLLATION;
     MYSQL_RES *result =
         mysql_real_query(m->handle, sql, sizeof sql - 1) == 0 ? mysql_store_result(m->handle) : NULL;
     MYSQL_ROW row = result != NULL && mysql_num_fields(result) == 4 ? mysql_fetch_row(result) : NULL;
