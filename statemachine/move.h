@@ -10,6 +10,8 @@
 int sm_check_namespace(struct sm *sm, struct assent_bytes ns, const char **why);
 /* Is a namespace sealed?  It then refuses everything until its move is finished or abandoned. */
 bool sm_has_sealed_namespace(struct sm *sm);
+/* Has any namespace begun to leave or arrive?  Another cluster may then use the same databases. */
+bool sm_has_moved_namespace(const struct sm *sm);
 /* Is this cluster responsible for a prepared branch?  Its tag decides, unless its namespace has moved. */
 bool sm_owns_prepared(struct sm *sm, const struct prepared_branch *id);
 /* May the archive of a former cluster of its namespace know the decision? */

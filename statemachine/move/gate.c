@@ -170,6 +170,11 @@ bool sm_has_sealed_namespace(struct sm *sm)
     return sm->has_moves && move_has_any(sm_read(sm), 1u << MOVE_SEALED);
 }
 
+bool sm_has_moved_namespace(const struct sm *sm)
+{
+    return sm->has_moves;
+}
+
 bool sm_owns_prepared(struct sm *sm, const struct prepared_branch *id)
 {
     return fate_owns_prepared(sm_read(sm), sm_level(sm), id);

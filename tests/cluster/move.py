@@ -129,6 +129,9 @@ def the_namespace_moves_with_all_that_it_has(old: Cluster, new: Cluster, pg: Pos
     until(lambda: pg.execute("select count(*) from pg_prepared_xacts") == "0", "both orphans are rolled back")
     until(lambda: "shop@late" in new.nodes[0].read_log() and "bank@late" in old.nodes[0].read_log(), "each logs its own")
     assert "bank@late" not in new.nodes[0].read_log() and "shop@late" not in old.nodes[0].read_log()
+    for cluster in old, new:
+        expect(cluster.ctl("resource", "prune", "db", "exclusive=true"), 0, "another cluster may use this table")
+        assert "warning" not in cluster.call("POST", "/resource/db/prune", {})
     expect(move(old, new, "--abandon"), 1, "is open in cluster")
     expect(move(old, new), 0, "the libraries follow it")
 

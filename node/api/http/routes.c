@@ -259,7 +259,7 @@ SHAPE(prepared, "PreparedBranches", TEXT("resource"), LIST("prepared", prepared_
 SHAPE(table, "TableChanged", TEXT("resource"), TEXT("table"));
 SHAPE(rows_released, "RowsReleased", TEXT("resource"), TEXT("preparedId"));
 SHAPE(rows_pruned, "GuardRowsPruned", TEXT("resource"), UINT("olderThanMs"), UINT("examined"),
-      UINT("deleted"), MAYBE(TEXT, "after"));
+      UINT("deleted"), MAYBE(TEXT, "warning"), MAYBE(TEXT, "after"));
 SHAPE(outbox, "Outbox", TEXT("resource"), TEXT("guardTable"), TEXT("identityTable"), TEXT("location"),
       TEXT("identity"));
 SHAPE(outbox_table, "OutboxTable", TEXT("resource"), TEXT("table"), TEXT("xidPrefix"));

@@ -13,6 +13,7 @@
 #include "node/executor/brokers/brokers.h"
 #include "node/leader/resources/prepared_row.h"
 #include "node/replica/context.h"
+#include "statemachine/move.h"
 
 /* Below what an HTTP request may take. */
 #define TIMEOUT_MS 5000u
@@ -558,11 +559,15 @@ static void on_pruned(void *data, const struct databases_answer *answer)
         return;
     }
     const struct assent_bytes cursor = cell_of(answer, PRUNE_CURSOR);
-    open_result(&w, 4 + (cursor.size > 0));
+    open_result(&w, 4u + (cursor.size > 0) + call->may_prune_others);
     codec_pair_cstr(&w, "resource", call->name);
     codec_pair_uint(&w, "olderThanMs", call->prune_age_s * 1000);
     codec_pair_uint(&w, "examined", strtoull((const char *)cell_of(answer, PRUNE_EXAMINED).base, NULL, 10));
     codec_pair_uint(&w, "deleted", strtoull((const char *)cell_of(answer, PRUNE_DELETED).base, NULL, 10));
+    if (call->may_prune_others)
+        codec_pair_cstr(&w, "warning",
+                        "a namespace has moved, so another cluster may use this table: exclusive=true also "
+                        "deletes the rows that its open transactions need");
     if (cursor.size > 0)
         codec_pair_text(&w, "after", cursor);
     call->cb(call, ASSENT_OK, &w, NULL);
@@ -586,6 +591,7 @@ int resource_call_prune(struct resource_call *call, struct node *node, const str
         return ASSENT_BUSY;
     const struct sm_horizon horizon = sm_find_horizon(node->sm);
     order.tag = sm_resources_tag(node->sm);
+    call->may_prune_others = order.exclusive && sm_has_moved_namespace(node->sm);
     node_sm_leave(node);
     if (horizon.lost) {
         *why = "the cluster was restored or recovered, so guard rows may be the only evidence of lost "

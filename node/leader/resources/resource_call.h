@@ -39,6 +39,7 @@ struct resource_call {
     char table[RESOURCE_TABLE_BYTES_MAX + 1];
     uint32_t skipped;          /* statements of the installation that need not run again */
     uint64_t prune_age_s;      /* of the rows that are being pruned */
+    bool may_prune_others;     /* they may include those of another cluster */
     struct evidence *evidence; /* of evidence_collect(); one block of memory */
 };
 
