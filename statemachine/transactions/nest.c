@@ -432,6 +432,8 @@ static void roll_back_step_owner(struct apply *a, struct assent_bytes xid, const
     txn_back(a, key_bytes(&at), &parent, bytes_of(reason));
 }
 
+#define LEVEL_RISEN_OUTCOME_EVENTS 23
+
 /* The application sees the outermost transaction, so a heuristic or unverified outcome rises to it. */
 static void raise_outcome(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
@@ -448,6 +450,9 @@ static void raise_outcome(struct apply *a, struct assent_bytes xid, const struct
         parent.outcome >= t->outcome)
         return;
     parent.outcome = t->outcome;
+    if (a->level >= LEVEL_RISEN_OUTCOME_EVENTS && txn_ended(parent.status)) /* its last event lacks it */
+        txn_emit_outcome(a, key_bytes(&at), &parent,
+                         bytes_of("a nested transaction has a heuristic or unverified outcome"));
     txn_save(a, key_bytes(&at), &parent);
 }
 

@@ -450,6 +450,21 @@ static int take_reported_outcome(struct apply *a, enum txn_outcome *outcome)
     return ASSENT_OK;
 }
 
+void txn_emit_outcome(struct apply *a, struct assent_bytes xid, const struct txn *t,
+                      struct assent_bytes detail)
+{
+    struct sm_event event = {
+        .kind = SM_EVENT_CALL, /* a successful call with a detail is a heuristic outcome */
+        .xid = xid,
+        .business_type = t->business_type,
+        .mode = txn_mode_name(t->mode),
+        .op = txn_stands(t) == TXN_COMMITTING || t->status == TXN_COMMITTED ? "confirm" : "cancel",
+        .outcome = SM_OUTCOME_SUCCESS,
+        .detail = detail,
+    };
+    apply_event(a, &event);
+}
+
 void txn_flag(struct apply *a, struct assent_bytes xid, struct txn *t, enum txn_outcome outcome,
               struct assent_bytes error)
 {
@@ -461,16 +476,7 @@ void txn_flag(struct apply *a, struct assent_bytes xid, struct txn *t, enum txn_
         return;
     t->outcome = outcome > t->outcome ? outcome : t->outcome;
     t->error = error;
-    struct sm_event event = {
-        .kind = SM_EVENT_CALL, /* a successful call with a detail is a heuristic outcome */
-        .xid = xid,
-        .business_type = t->business_type,
-        .mode = txn_mode_name(t->mode),
-        .op = txn_stands(t) == TXN_COMMITTING || t->status == TXN_COMMITTED ? "confirm" : "cancel",
-        .outcome = SM_OUTCOME_SUCCESS,
-        .detail = error,
-    };
-    apply_event(a, &event);
+    txn_emit_outcome(a, xid, t, error);
     txn_save(a, xid, t);
     const enum txn_status was = t->was;
     const bool there = txn_load(a->txn, xid, t); /* so that it holds its own copy of the error */

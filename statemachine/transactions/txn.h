@@ -214,6 +214,9 @@ void txn_move(struct txn *t, enum txn_status to);
 void txn_call_succeeded(struct apply *a, struct assent_bytes xid, struct txn *t);
 /* Give it a reason; copies what fits. */
 void txn_because(const struct apply *a, struct txn *t, struct assent_bytes reason);
+/* The event of an outcome that no call has reported. */
+void txn_emit_outcome(struct apply *a, struct assent_bytes xid, const struct txn *t,
+                      struct assent_bytes detail);
 /* Give it a heuristic or unverified outcome that no call has reported, and the error.  Saves. */
 void txn_flag(struct apply *a, struct assent_bytes xid, struct txn *t, enum txn_outcome outcome,
               struct assent_bytes error);

@@ -73,6 +73,24 @@ static void stopping_the_descendant_releases_it(void **state)
     assert_non_null(strstr(sm_json(h), "\"outcome\":\"HEURISTIC\""));
 }
 
+static void count_root_outcomes(void *data, const struct sm_event *e)
+{
+    *(unsigned *)data += e->kind == SM_EVENT_CALL && e->outcome == SM_OUTCOME_SUCCESS && e->xid.size == 1 &&
+                         e->xid.base[0] == 'p';
+}
+
+static void an_outcome_that_rises_to_an_ended_transaction_has_an_event(void **state)
+{
+    struct sm_harness *h = *state;
+    unsigned count = 0;
+    reach_level(h, 23);
+    commit_three_levels(h);
+    sm_on_event(h->sm, count_root_outcomes, &count);
+    ok(h, COMMAND_TXN_ACT, "{'xid':'r','act':'force','by':'ann','reason':'test'}");
+    sm_on_event(h->sm, NULL, NULL);
+    assert_int_equal(count, 1);
+}
+
 /* The retention may remove the stopped one, after which no end below it would reach the holder. */
 static void stopping_a_transaction_in_between_releases_it(void **state)
 {
@@ -283,6 +301,7 @@ int main(void)
         TEST(a_lock_lasts_until_the_descendants_have_committed),
         TEST(below_level_20_it_ends_with_its_holder),
         TEST(stopping_the_descendant_releases_it),
+        TEST(an_outcome_that_rises_to_an_ended_transaction_has_an_event),
         TEST(stopping_a_transaction_in_between_releases_it),
         TEST(a_child_keeps_its_lock_for_its_parent_and_its_sibling),
         TEST(children_without_branches_delay_nothing),
