@@ -1,7 +1,8 @@
-"""Warns of a compensation that may not match its step, where a correct program can look the same."""
+"""Warns of a step or compensation that may not have done its work, where a correct program can look the same."""
 
 import collections
 import contextlib
+import dataclasses
 import functools
 import inspect
 import operator
@@ -12,21 +13,39 @@ from types import FrameType
 from typing import Any
 
 from ._call import Call
-from ._declaration import Declaration
+from ._declaration import Declaration, Function
 from ._local import Local
-from ._scope import current, warn_once, warn_or_refuse
+from ._savepoints import NoWrite
+from ._scope import Block, current, warn_once, warn_or_refuse
 
 RECORDED_CALLS = 1000  # of each step with each set of tables, because a record costs a round trip
 TRACED_CALLS = 20
 TABLE_BITS = 61
 IS_RECORDED = 1 << TABLE_BITS
 HAS_HOOKS = IS_RECORDED << 1
+NOT_UNDONE = (
+    "{} has changed no row although its step has written, but counts as done: check that its `result` names the rows.  "
+    "An object has no generated key before a flush, or after bulk_create() on MySQL"
+)
 
 recorded: collections.Counter[tuple[Declaration, int]] = collections.Counter()
 traced: collections.Counter[Declaration] = collections.Counter()
 # What this process has seen of each step: the tables of all its calls, and those of its inner steps.
 own_tables: dict[Declaration, set[str]] = collections.defaultdict(set)
 inner_tables: dict[Declaration, set[str]] = collections.defaultdict(set)
+
+
+@dataclasses.dataclass
+class Work:
+    """One run of a function in a local transaction."""
+
+    local: Local
+    verdict: str
+    handles: tuple[object, ...]  # the arguments that precede the step's own
+    result: object = None
+    token: int = 0  # of its guard row
+    function: Function | None = None  # once it has returned
+    undone_result: object = None  # of the step that it compensates, as JSON, if that step has written
 
 
 def hash_table(table: str) -> int:
@@ -119,3 +138,32 @@ def watch_arguments(declaration: Declaration, arguments: Mapping[str, Any]) -> I
     finally:
         if sys.getprofile() is compare:
             sys.setprofile(None)
+
+
+def report_no_write(declaration: Declaration, work: Work, block: Block, cause: NoWrite) -> None:
+    """A function that has returned without leaving a write may have declined, or swallowed its error."""
+    function, is_step = work.function, work.function is declaration.function
+    is_expected = not declaration.expects_change()
+    if function is None or (is_step and is_expected):
+        return
+    if cause == "undone":
+        warn_or_refuse(
+            block, f"{function.name} counts as done, although all its writes were rolled back: raise the error"
+        )
+    elif is_step:
+        warn_or_refuse(
+            block,
+            f"the step {declaration.name} has returned without a write, and will still be compensated: to decline, "
+            "raise an exception; otherwise give its callback the parameter `result`, or set always_compensate",
+        )
+    elif cause == "failed" or (block.step is not None and block.step.op == "cancel" and not is_expected):
+        warn_or_refuse(
+            block,
+            f"{function.name} has changed no row, but counts as done: raise its errors, and list its tenant as context",
+        )
+    elif work.local.has_statements and block.step is not None and block.step.op == "confirm":
+        warn_once(f"{function.name} has used the database and changed no row, but counts as done: to fail, raise")
+    elif (result := work.undone_result) and not (declaration.always_compensates or block.has_declared_work):
+        lacks_keys = isinstance(result, list) and all(one is None for one in result)
+        if work.local.written_tables or lacks_keys:  # or the result may say that the step has only left a record
+            warn_once(NOT_UNDONE.format(function.name))

@@ -34,7 +34,7 @@ from ._missed_rows import MissedRows
 from ._overwrites import Overwrites, RepeatableOverwrites, StaleRows
 from ._propagation import Key, read_keys
 from ._rows import Rows, create_identity, lock_confirms, read_identity
-from ._savepoints import NoWrite, check_losses, record_call
+from ._savepoints import check_losses, record_call
 from ._scope import (
     Block,
     Spawned,
@@ -45,10 +45,17 @@ from ._scope import (
     get_transaction,
     log,
     warn_once,
-    warn_or_refuse,
 )
 from ._single_use import make_context
-from ._step_audit import check_missed_rows, compare_hooks, compare_tables, record_tables, watch_arguments
+from ._step_audit import (
+    Work,
+    check_missed_rows,
+    compare_hooks,
+    compare_tables,
+    record_tables,
+    report_no_write,
+    watch_arguments,
+)
 from ._step_databases import (
     DjangoAlias,
     check_database,
@@ -81,10 +88,6 @@ OTHER_SCHEMA = (
 ENDED_EARLY = (
     "the step {} commits after a rollback or deadlock has undone its earlier work, or a statement has committed that: "
     "let errors pass, and run DDL before the step"
-)
-NOT_UNDONE = (
-    "{} has changed no row although its step has written, but counts as done: check that its `result` names the rows.  "
-    "An object has no generated key before a flush, or after bulk_create() on MySQL"
 )
 HAS_WRITTEN = "hasWritten"  # beside a step's result
 STALE_ATTEMPTS = 3
@@ -122,19 +125,6 @@ def make_plain(call: Call) -> Call:
 
 class MissingIdentity(Exception):
     """No step has run in the database yet."""
-
-
-@dataclasses.dataclass
-class Work:
-    """One run of a function in a local transaction."""
-
-    local: Local
-    verdict: str
-    handles: tuple[object, ...]  # the arguments that precede the step's own
-    result: object = None
-    token: int = 0  # of its guard row
-    function: Function | None = None  # once it has returned
-    undone_result: object = None  # of the step that it compensates, as JSON, if that step has written
 
 
 class Execution:
@@ -654,35 +644,6 @@ async def open_work(declaration: Declaration, handle: object, deadline: float | 
     local = await open_local(handle, deadline)
     given = local.database.connection if is_connector(handle) else handle
     return Work(local, "RUN", () if isinstance(declaration.database, DjangoAlias) else (given,))
-
-
-def report_no_write(declaration: Declaration, work: Work, block: Block, cause: NoWrite) -> None:
-    """A function that has returned without leaving a write may have declined, or swallowed its error."""
-    function, is_step = work.function, work.function is declaration.function
-    is_expected = not declaration.expects_change()
-    if function is None or (is_step and is_expected):
-        return
-    if cause == "undone":
-        warn_or_refuse(
-            block, f"{function.name} counts as done, although all its writes were rolled back: raise the error"
-        )
-    elif is_step:
-        warn_or_refuse(
-            block,
-            f"the step {declaration.name} has returned without a write, and will still be compensated: to decline, "
-            "raise an exception; otherwise give its callback the parameter `result`, or set always_compensate",
-        )
-    elif cause == "failed" or (block.step is not None and block.step.op == "cancel" and not is_expected):
-        warn_or_refuse(
-            block,
-            f"{function.name} has changed no row, but counts as done: raise its errors, and list its tenant as context",
-        )
-    elif work.local.has_statements and block.step is not None and block.step.op == "confirm":
-        warn_once(f"{function.name} has used the database and changed no row, but counts as done: to fail, raise")
-    elif (result := work.undone_result) and not (declaration.always_compensates or block.has_declared_work):
-        lacks_keys = isinstance(result, list) and all(one is None for one in result)
-        if work.local.written_tables or lacks_keys:  # or the result may say that the step has only left a record
-            warn_once(NOT_UNDONE.format(function.name))
 
 
 def bind_arguments(declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]) -> dict[str, Any]:
