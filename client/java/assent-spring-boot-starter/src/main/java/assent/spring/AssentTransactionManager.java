@@ -81,6 +81,9 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         this.jta = jta;
         setTransactionSynchronizationRegistry(jta);
         setAllowCustomIsolationLevels(true);
+        if (BootClasses.HAS_HIBERNATE) {
+            HibernateInternals.checkFields();
+        }
     }
 
     @Override

@@ -109,7 +109,7 @@ final class JoinedSessions {
         if (!readOnly) {
             EntityManagers.flushJoined();
             try {
-                listSessions().forEach(session -> VersionIncrements.writePending((SessionImplementor) session));
+                listSessions().forEach(session -> HibernateInternals.writeForcedVersions((SessionImplementor) session));
             } catch (RuntimeException e) {
                 throw Objects.requireNonNullElse(ChangedSessions.translateFailure(e), e);
             }

@@ -1,7 +1,6 @@
 package assent.spring;
 
 import assent.client.internal.Warnings;
-import java.lang.reflect.Field;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -13,7 +12,6 @@ import org.hibernate.engine.spi.SessionImplementor;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
-import org.springframework.util.ReflectionUtils;
 
 /**
  * The entity managers of open-in-view for JTA units. {@code JpaTransactionManager} suspends them with its transaction, even after
@@ -46,7 +44,7 @@ record Views(Map<Object, EntityManagerHolder> holders) {
                 FlushMode mode = session.getHibernateFlushMode();
                 session.setHibernateFlushMode(FlushMode.MANUAL);
                 undo.add(() -> session.setHibernateFlushMode(mode));
-                stopJoining(((SessionImplementor) session).getTransactionCoordinator(), undo);
+                undo.add(HibernateInternals.stopJoining((SessionImplementor) session)); // the scope's rollback would clear it
             }
         });
         return () -> undo.forEach(Runnable::run);
@@ -67,14 +65,5 @@ record Views(Map<Object, EntityManagerHolder> holders) {
                         + "(spring.jpa.open-in-view), which its own transaction does not write. Load the entity there");
             }
         };
-    }
-
-    /** The scope's rollback would clear a session that has joined it. Hibernate sets this option only when it opens one. */
-    private static void stopJoining(Object coordinator, List<Runnable> undo) {
-        Field joins = ReflectionUtils.findField(coordinator.getClass(), "autoJoinTransactions", boolean.class);
-        if (joins != null && joins.trySetAccessible() && (boolean) ReflectionUtils.getField(joins, coordinator)) {
-            ReflectionUtils.setField(joins, coordinator, false);
-            undo.add(() -> ReflectionUtils.setField(joins, coordinator, true));
-        }
     }
 }

@@ -1,0 +1,91 @@
+package assent.spring;
+
+import assent.client.internal.Warnings;
+import java.lang.reflect.Field;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.List;
+import org.hibernate.Version;
+import org.hibernate.action.internal.EntityIncrementVersionProcess;
+import org.hibernate.action.spi.BeforeTransactionCompletionProcess;
+import org.hibernate.engine.spi.ActionQueue;
+import org.hibernate.engine.spi.SessionImplementor;
+import org.springframework.util.ClassUtils;
+import org.springframework.util.ReflectionUtils;
+
+/** All that the starter assumes about Hibernate's private fields. This class is loaded only if Hibernate is present. */
+final class HibernateInternals {
+    /** The fields that lead from the action queue to the work that awaits the commit. Empty if one is missing. */
+    private static final List<Field> DEFERRED_WORK = findDeferredWork();
+    private static final Field AUTO_JOIN = findField(
+            "org.hibernate.resource.transaction.backend.jta.internal.JtaTransactionCoordinatorImpl", "autoJoinTransactions");
+
+    private HibernateInternals() {
+    }
+
+    /** Call it at the start. It only warns, because most programs need neither. */
+    static void checkFields() {
+        listMissingFeatures().forEach(feature -> Warnings.SPRING.logOnce("This version of assent's starter does not fully "
+                + "support Hibernate " + Version.getVersionString() + ": " + feature));
+    }
+
+    static List<String> listMissingFeatures() {
+        List<String> missing = new ArrayList<>();
+        if (DEFERRED_WORK.isEmpty()) {
+            missing.add("in a joined request, OPTIMISTIC_FORCE_INCREMENT may not increment the version");
+        }
+        if (AUTO_JOIN == null) {
+            missing.add("with open-in-view, the rollback of an inner transaction may discard the request's changes");
+        }
+        return missing;
+    }
+
+    /**
+     * Call it after a flush. Hibernate defers the update for {@code OPTIMISTIC_FORCE_INCREMENT} until the commit, and omits it if
+     * the entity has been detached by then. Its API can only run all deferred work at once, after which Envers would record no
+     * further changes.
+     */
+    static void writeForcedVersions(SessionImplementor session) {
+        Object found = session.getActionQueue();
+        for (Field field : DEFERRED_WORK) {
+            found = found == null ? null : ReflectionUtils.getField(field, found);
+        }
+        if (found instanceof Collection<?> processes) {
+            for (Object process : processes.toArray()) {
+                if (process instanceof EntityIncrementVersionProcess && processes.remove(process)) {
+                    ((BeforeTransactionCompletionProcess) process).doBeforeTransactionCompletion(session);
+                }
+            }
+        }
+    }
+
+    /** Keeps the session out of JTA transactions, and returns what undoes that. Hibernate has this option only at its opening. */
+    static Runnable stopJoining(SessionImplementor session) {
+        Object coordinator = session.getTransactionCoordinator();
+        if (AUTO_JOIN == null || !AUTO_JOIN.getDeclaringClass().isInstance(coordinator)
+                || !(boolean) ReflectionUtils.getField(AUTO_JOIN, coordinator)) {
+            return () -> { };
+        }
+        ReflectionUtils.setField(AUTO_JOIN, coordinator, false);
+        return () -> ReflectionUtils.setField(AUTO_JOIN, coordinator, true);
+    }
+
+    private static List<Field> findDeferredWork() {
+        Field callbacks = findField(ActionQueue.class.getName(), "transactionCompletionCallbacks"); // since Hibernate 7.2
+        Field queue = findField(callbacks == null ? ActionQueue.class.getName()
+                : "org.hibernate.engine.internal.TransactionCompletionCallbacksImpl", "beforeTransactionProcesses");
+        Field processes = queue == null ? null : findField(queue.getType().getName(), "processes");
+        if (processes == null) {
+            return List.of();
+        }
+        return callbacks == null ? List.of(queue, processes) : List.of(callbacks, queue, processes);
+    }
+
+    /** Null if this version lacks it. */
+    private static Field findField(String className, String name) {
+        ClassLoader loader = ActionQueue.class.getClassLoader();
+        Field field = !ClassUtils.isPresent(className, loader) ? null
+                : ReflectionUtils.findField(ClassUtils.resolveClassName(className, loader), name);
+        return field != null && field.trySetAccessible() ? field : null;
+    }
+}
