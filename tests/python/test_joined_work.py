@@ -157,6 +157,17 @@ def test_a_table_without_transactions_causes_a_warning_before_any_rollback(reque
                 servers.execute(connection, sql)
 
 
+def test_the_warning_of_an_earlier_rollback_does_not_count(resources, client, mariadb):
+    mariadb.run("create table if not exists visit (n int) engine = MyISAM")
+    with contextlib.closing(mariadb.connect()) as connection:
+        for sql in "begin", "insert into visit values (1)", "rollback":
+            servers.execute(connection, sql)
+        with pytest.raises(KeyError) as raised, client.transaction() as tx:
+            tx.join("mariadb", connection)
+            raise KeyError
+    assert (getattr(raised.value, "__notes__", []), client.state(tx.xid, wait=90).outcome) == ([], "")
+
+
 @for_services("fastapi-psycopg", "fastapi-asyncpg", "django-asgi")
 def test_local_settings_end_with_the_applications_transaction(caller, service, no_atomic_requests):
     show = "select current_setting('search_path'), current_setting('app.tenant', true)"

@@ -79,12 +79,13 @@ class MySql(Database):
 
     async def has_transaction(self) -> bool:
         # The drivers do not update their status after an error or a result set, and MySQL has no @@in_transaction.
-        # This assignment changes nothing, and both servers refuse it in a transaction.
+        # This assignment changes nothing, and both servers refuse it in a transaction.  Its table makes MariaDB
+        # forget the warning of an earlier rollback.
         seconds = 0 if self._wait_seconds else self._get_remaining_seconds()
         limit = f", {self.SAVE_WAIT}, {self.LIMIT_WAIT.format(seconds)}" if seconds else ""  # saves a round trip
         try:
             await self.execute(
-                "set /*M! @@tx_read_only = @@tx_read_only */ "
+                "set /*M! @@tx_read_only = (select @@tx_read_only from (select 1) as one) */ "
                 "/*!80000 @@transaction_read_only = @@transaction_read_only */" + limit
             )
         except Exception as error:

@@ -11,6 +11,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.client.AssentException;
 import assent.client.Guard;
+import assent.client.internal.RollbackWarnings;
 import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
 import assent.spring.StarterTest.Account;
@@ -470,6 +471,22 @@ class EscapeTest {
             assertFalse(FLAG.matcher(output.getAll()).find());
             runAndFail(context, () -> new JdbcTemplate(pool).update("insert into plain values (1)"));
             assertFlagged(output);
+        } finally {
+            World.sql(MARIADB).execute("drop table plain");
+        }
+    }
+
+    @Test
+    void theWarningOfARollbackCountsOnlyOnce() throws Exception {
+        World.sql(MARIADB).execute("create table if not exists plain (n int) engine = MyISAM");
+        try (Connection connection = World.plain(MARIADB).getConnection();
+                Statement statement = connection.createStatement()) {
+            connection.setAutoCommit(false);
+            for (String sql : List.of("insert into plain values (1)", "select 1")) {
+                statement.execute(sql);
+                statement.execute("rollback");
+                assertEquals(sql.startsWith("insert"), RollbackWarnings.hasKeptChanges(connection), sql);
+            }
         } finally {
             World.sql(MARIADB).execute("drop table plain");
         }

@@ -14,15 +14,17 @@ public final class RollbackWarnings {
 
     /** Whether it has left changes in a table of an engine such as MyISAM. */
     public static boolean hasKeptChanges(Connection connection) {
+        boolean isFound = false;
         try (Statement statement = connection.createStatement(); ResultSet warnings = statement.executeQuery("show warnings")) {
             while (warnings.next()) {
-                if (warnings.getInt(2) == INCOMPLETE_ROLLBACK) {
-                    return true;
-                }
+                isFound |= warnings.getInt(2) == INCOMPLETE_ROLLBACK;
+            }
+            if (isFound) { // MariaDB keeps its warnings until a statement uses a table
+                statement.execute("do (select 1 from (select 1) as one)");
             }
         } catch (SQLException e) {
             System.getLogger("assent.client").log(System.Logger.Level.DEBUG, "Cannot read the warnings of a rollback", e);
         }
-        return false;
+        return isFound;
     }
 }
