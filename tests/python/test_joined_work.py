@@ -425,6 +425,39 @@ def test_an_insert_that_follows_a_check_during_another_transactions_insert(calle
             pool.submit(order).result()
 
 
+@for_services("fastapi-psycopg", "fastapi-pymysql")
+@pytest.mark.parametrize("read, change, report", [
+    ("balance from account where id = '{}'", "balance - 1 where", "logged"),
+    ("* from account where id = '{}'", "(account.balance-1) where", "logged"),
+    ("balance from account where id = '{}' for update", "balance - 1 where", ""),
+    ("balance from account where id = '{}'", "balance - 1 where balance > 0 and", ""),
+    ("balance from account where id = '{}'", "balance + 1 where", ""),
+    ("count(*) from account where id = '{}'", "balance - 1 where", "")])
+def test_a_debit_that_follows_a_check_during_another_transactions_change(caller, service, caplog, read, change, report):
+    def withdraw(_):
+        account = next(accounts)
+        with service.engine.begin() as connection:
+            connection.exec_driver_sql(f"select {read.format(account)}")
+            connection.exec_driver_sql(f"update account set balance = {change} id = '{account}'")
+
+    def order():
+        with caller.client.transaction(wait=90):
+            caller.http.post("/hook")
+
+    service.server.run(f"insert into account values ('{caller.account}0', 9), ('{caller.account}1', 9)")
+    service.then, accounts = withdraw, itertools.cycle([f"{caller.account}0", f"{caller.account}1"])
+    _unseen_writes.debited_tables.clear()
+    until(lambda: not service.server.list_prepared(), "no branch is prepared")
+    with expect_report("", "subtracts from", caplog):
+        order()
+        until(lambda: not service.server.list_prepared(), "no branch is prepared")
+        order()
+    with expect_report(report, "subtracts from", caplog), caller.client.transaction(wait=90):
+        caller.http.post("/hook")
+        with assent.outside(), concurrent.futures.ThreadPoolExecutor(1) as pool:
+            pool.submit(order).result()
+
+
 @for_services("fastapi-psycopg", "django-wsgi")
 def test_a_listener_that_runs_before_the_handler_is_logged(caller, service, caplog):
     def choose_tenant(*_, **__):

@@ -86,6 +86,10 @@ CHECKED_INSERT = (
     "a joined request inserts into {} at {}, which it has read without a lock before another transaction's change had "
     "committed.  A lock of the application ends before that commit: rely on a unique key, or first lock a row"
 )
+CHECKED_DEBIT = (
+    "a joined request subtracts from {} at {}, which it has read without a lock while another transaction was "
+    "prepared.  A lock of the application ends before that commit: check the limit in the UPDATE, or first lock the row"
+)
 EARLY_LISTENER = (
     "the listener {} has run when the request joined, before its handler and any inner middleware, so it has not seen "
     "a tenant that these choose: choose it in a middleware around JoinMiddleware, or within the session or atomic()"
@@ -127,6 +131,8 @@ outside_tables: set[str] = set()  # those into which blocks have inserted in `ou
 overwritten_tables: set[tuple[str, str]] = set()
 # The same for those into which they have then inserted, with the latest such request.
 extended_tables: dict[tuple[str, str], weakref.ref[Block]] = {}
+# The same for those from which they have then subtracted, with whether that may still cause a warning.
+debited_tables: dict[tuple[str, str], bool] = {}
 # Those of each kind that have caused their warning, and so need no further query.
 reported_tables: set[tuple[str, str]] = set()
 reported_inserts: set[tuple[str, str]] = set()
@@ -333,6 +339,7 @@ class TableUsage:
             return
         text = sql.lower()
         watched = overwritten_tables - (reported_tables if self._tables.policy == "warn" else set())
+        watched |= {key for key, may_warn in debited_tables.copy().items() if may_warn}
         for resource, table in watched | (set(extended_tables) - reported_inserts):
             if (
                 resource != self.names[0]
@@ -389,7 +396,10 @@ class TableUsage:
             tables.report(UNLOCKED)
 
     def _follow_checks(self, text: str) -> None:
-        """A request may look for a row before it inserts one.  Its own lock or write may be what protects that."""
+        """A request may look for a row before it inserts one, or check a balance before it subtracts from it.
+
+        Its own lock or write may be what protects that.
+        """
         resource, block = self.names[0], self._tables._block
         if text.startswith("select") and self.locks and not (self.locks.has_locked or self.locks.has_written):
             for word in () if LOCK.search(text) else WORD.findall(text):
@@ -400,6 +410,23 @@ class TableUsage:
             if self._checks[table] or self._is_contended.get(table):
                 warn_once(CHECKED_INSERT.format(table, resource) + DECLARATION)
                 reported_inserts.add((resource, table))
+        elif (found := WRITE.match(text)) and (table := found[1]) in self._checks and self._is_checked_debit(text):
+            is_contended = self._is_contended.get(table, False)
+            debited_tables[resource, table] = debited_tables.get((resource, table), True) and not is_contended
+            if is_contended:
+                warn_once(CHECKED_DEBIT.format(table, resource) + DECLARATION)
+
+    def _is_checked_debit(self, text: str) -> bool:
+        """Whether the statement subtracts from a column that was read, and has no condition on it."""
+        changes, _, condition = text.partition("where")
+        if self.locks is None or self.locks.has_locked:
+            return False
+        return any(
+            changes[found.end() :].lstrip('`" ').startswith("-")
+            and found[1] not in WORD.findall(condition)
+            and (found[1] in self._checks or any(read.startswith("select *") for read in self._reads))
+            for found in INCREMENT.finditer(changes)
+        )
 
     def _check(self, text: str, overwritten: str | None) -> None:
         """`overwritten` is the table of an update that does not add to the old value."""
