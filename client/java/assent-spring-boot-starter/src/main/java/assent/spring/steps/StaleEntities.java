@@ -13,6 +13,7 @@ import java.util.Set;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
 import java.util.regex.Pattern;
+import java.util.stream.IntStream;
 import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.event.service.spi.EventListenerRegistry;
@@ -22,7 +23,9 @@ import org.hibernate.event.spi.PreUpdateEvent;
 import org.hibernate.event.spi.PreUpdateEventListener;
 import org.hibernate.persister.entity.EntityPersister;
 import org.hibernate.type.BasicType;
+import org.hibernate.type.Type;
 import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.orm.ObjectOptimisticLockingFailureException;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 
 /**
@@ -62,7 +65,7 @@ public final class StaleEntities {
                     return false;
                 });
                 events.getEventListenerGroup(EventType.PRE_DELETE).appendListener(event -> {
-                    check.noteDeletion(event.getPersister());
+                    check.checkDeletion(event.getPersister(), event.getId());
                     return false;
                 });
             });
@@ -115,29 +118,45 @@ public final class StaleEntities {
         return ((Written) jta.getResource(Written.class)).entities.add(entity);
     }
 
-    private void noteDeletion(EntityPersister persister) {
-        if (jta.isActive() && jta.getResource(CallerEntities.class) instanceof CallerEntities caller) {
-            caller.changedEntities.add(persister.getRootEntityName());
+    private void checkDeletion(EntityPersister persister, Object id) {
+        if (jta.isActive() && jta.getResource(CallerEntities.class) instanceof CallerEntities caller
+                && noteChange(caller, persister, id)) {
+            caller.doubt.logOnce("it deletes a " + persister.getEntityName() + " that its caller has loaded, and the caller's "
+                    + "find() still returns it. Detach it there");
         }
     }
 
     /** A step is about to update this entity. */
-    private void checkCaller(EntityPersister persister, Object id) {
+    private void checkCaller(PreUpdateEvent event) {
         if (!jta.isActive() || !(jta.getResource(CallerEntities.class) instanceof CallerEntities caller)) {
             return;
         }
-        caller.changedEntities.add(persister.getRootEntityName());
-        if (caller.sessions.stream().anyMatch(each -> each instanceof SharedSessionContractImplementor other
-                && other.getPersistenceContextInternal().containsEntity(other.generateEntityKey(id, persister)))) {
+        EntityPersister persister = event.getPersister();
+        if (noteChange(caller, persister, event.getId())) {
             caller.doubt.warn("it changes a " + persister.getEntityName() + " that its caller has loaded, and the caller's "
                     + "entity keeps the old values. Return what the caller needs");
         }
+        if (caller.returned != null && event.getOldState() != null) {
+            Type[] types = persister.getPropertyTypes();
+            // With a new version, saving that entity could overwrite the changes of others to its remaining fields.
+            String version = persister.isVersioned() ? persister.getVersionMapping().getPartName() : null;
+            caller.updates.add(new CallerEntities.Update(event.getEntity(), event.getId(), IntStream.range(0, types.length)
+                    .filter(i -> !types[i].isCollectionType() && !types[i].isSame(event.getOldState()[i], event.getState()[i]))
+                    .mapToObj(i -> persister.getPropertyNames()[i]).filter(name -> !name.equals(version)).toList()));
+        }
+    }
+
+    /** Returns whether the caller has loaded the entity. */
+    private static boolean noteChange(CallerEntities caller, EntityPersister persister, Object id) {
+        caller.changedEntities.add(persister.getRootEntityName());
+        return caller.sessions.stream().anyMatch(each -> each instanceof SharedSessionContractImplementor other
+                && other.getPersistenceContextInternal().containsEntity(other.generateEntityKey(id, persister)));
     }
 
     /** Returns false, which lets Hibernate proceed. */
     private boolean checkUpdate(PreUpdateEvent event, EntityManagerFactory factory) {
         Object[] loaded = event.getOldState();
-        checkCaller(event.getPersister(), event.getId());
+        checkCaller(event);
         if (!noteFirstWrite(event.getEntity()) || loaded == null) {
             return false;
         }
@@ -150,7 +169,8 @@ public final class StaleEntities {
                 throw new AssentException("CONFLICT", "the field " + field + " of a " + persister.getEntityName()
                         + " has changed since the caller of a step loaded it, and the caller's update would overwrite that. "
                         + "Change the entity within a step, or refresh it after the step with LockModeType.PESSIMISTIC_WRITE",
-                        null);
+                        !persister.isVersioned() ? null // the cause lets the application's retry recognize it
+                                : new ObjectOptimisticLockingFailureException(persister.getEntityName(), event.getId()));
             }
         } else if (jta.getResource(Overwrites.class) instanceof Overwrites overwrites && !persister.isVersioned()
                 && !overwrites.holds(persister.getEntityName(), event.getId())

@@ -32,7 +32,27 @@ final class StepEntities {
     private static final int DEPTH_MAX = 6;
 
     /** What a field held before the method ran, and a copy of its contents. */
-    record Value(Object entity, Field field, Object before, Object contents) {
+    static final class Value {
+        private final Object entity;
+        private final Field field;
+        private Object before;
+        private Object contents;
+
+        private Value(Object entity, Field field, int depth) {
+            this.entity = entity;
+            this.field = field;
+            remember(depth);
+        }
+
+        private void remember(int depth) {
+            before = ReflectionUtils.getField(field, entity);
+            contents = copyContents(before, depth);
+        }
+
+        Field field() {
+            return field;
+        }
+
         boolean isIn(Object other) {
             return other != null && other.getClass() == entity.getClass()
                     && Objects.deepEquals(before, ReflectionUtils.getField(field, other));
@@ -54,6 +74,16 @@ final class StepEntities {
                         units.computeIfAbsent(entity.getClass(), type -> findUnit(entity, beans))
                                 .map(unit -> unit.getPersistenceUnitUtil().getIdentifier(entity)).orElse(null)));
                 byRow.computeIfAbsent(key, same -> new ArrayList<>()).add(value);
+            }
+        }
+
+        /** Without steps, {@code source} would be the very entity that the caller holds. The caller's own changes stay. */
+        void copyFields(Object source, Object id, List<String> names) {
+            for (Value value : findValues(source.getClass(), id)) {
+                if (names.contains(value.field.getName()) && value.isIn(value.entity) && value.hasContentsOf(value.entity)) {
+                    ReflectionUtils.setField(value.field, value.entity, ReflectionUtils.getField(value.field, source));
+                    value.remember(DEPTH_MAX);
+                }
             }
         }
 
@@ -134,8 +164,8 @@ final class StepEntities {
         for (Object argument : arguments) {
             for (Object each : argument instanceof Collection<?> elements ? elements : Collections.singleton(argument)) {
                 if (each != null && each.getClass().isAnnotationPresent(Entity.class)) {
-                    ReflectionUtils.doWithFields(each.getClass(), field -> values.add(new Value(each, field, field.get(each),
-                            copyContents(field.get(each), depth))), StepEntities::isPersistent);
+                    ReflectionUtils.doWithFields(each.getClass(), field -> values.add(new Value(each, field, depth)),
+                            StepEntities::isPersistent);
                 }
             }
         }

@@ -116,7 +116,7 @@ final class StepScope {
         definition.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
         definition.setIsolationLevel(isolation);
         definition.setTimeout(attempt == null ? TransactionDefinition.TIMEOUT_DEFAULT : attempt.countRemainingSeconds());
-        CallerEntities caller = attempt != null && HAS_JPA ? CallerEntities.find(attempt, doubt) : null;
+        CallerEntities caller = attempt != null && HAS_JPA ? CallerEntities.find(jta, attempt, doubt) : null;
         Map<Object, Set<String>> filters = HAS_JPA && !isCallback ? EntityManagers.listFilters() : Map.of();
         // The work must neither read the stale entities of open-in-view nor commit changes that no compensation knows.
         Map<Object, Object> views = HAS_JPA ? EntityManagers.unbindViews() : Map.of();
@@ -147,7 +147,7 @@ final class StepScope {
             }
             Mappers.clearCaches();
             if (caller != null) {
-                caller.reportStaleEntities();
+                caller.followCommit();
             }
             return result;
         } finally {
