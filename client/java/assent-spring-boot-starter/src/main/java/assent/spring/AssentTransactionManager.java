@@ -10,6 +10,7 @@ import jakarta.transaction.RollbackException;
 import jakarta.transaction.SystemException;
 import jakarta.transaction.Transaction;
 import jakarta.transaction.UserTransaction;
+import java.sql.SQLException;
 import java.util.Map;
 import java.util.Objects;
 import javax.transaction.xa.XAException;
@@ -17,6 +18,8 @@ import org.apache.geronimo.transaction.manager.SetRollbackOnlyException;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.BeanFactoryAware;
 import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.core.NestedExceptionUtils;
+import org.springframework.dao.CannotAcquireLockException;
 import org.springframework.transaction.NestedTransactionNotSupportedException;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
@@ -237,6 +240,9 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             jta.noteMethod(() -> !status.isNewTransaction() && !status.isCompleted(), determineTimeout(definition));
             if (!status.isNewTransaction() && isOutsideMethods()) {
                 noteOutermostMethod(status);
+                if (determineTimeout(definition) > 0) {
+                    jta.limitMethod(() -> !status.isCompleted(), determineTimeout(definition));
+                }
                 if (!isGlobalRollbackOnParticipationFailure() && !definition.isReadOnly()) {
                     jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, "without "
                             + "globalRollbackOnParticipationFailure, the writes of a failed method commit with a joined request, "
@@ -279,6 +285,9 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         }
         if (isInJoinedRequest(status)) {
             JoinedMethods.find(jta, beans).leave(status);
+            if (jta.getResource(OUTERMOST_METHOD) == status && !jta.getRollbackOnly()) {
+                watchKeptWork(SpringInternals.findMethodThatKeepsWork());
+            }
         } else if (BootClasses.HAS_HIBERNATE && status.isNewTransaction() && status.isReadOnly() && jta.isActive()
                 && !jta.getRollbackOnly() && (jta.hasEffects() || jta.getResource(WRITING_METHOD) != null)
                 && ChangedSessions.hasUnflushedChanges()) {
@@ -294,6 +303,22 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
                 || BootClasses.HAS_HIBERNATE && !status.isReadOnly() && ChangedSessions.hasChanges())) {
             jta.reportListedDoubt(DoubtfulWork.CHECKED_EXCEPTIONS, method + " has thrown a checked exception, after which Spring "
                     + "commits its work so far. Add rollbackFor or noRollbackFor to its @Transactional");
+        }
+    }
+
+    /** {@code method} is null unless it has failed, and asks for a commit by {@code noRollbackFor}. */
+    private void watchKeptWork(String method) {
+        if (method != null && jta.hasEffects()) {
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void afterCompletion(int outcome) {
+                    if (outcome == STATUS_ROLLED_BACK) {
+                        jta.doubtPolicy().warn(DoubtfulWork.CHECKED_EXCEPTIONS, DoubtPolicy.Refusal.NEVER, method + " has "
+                                + "noRollbackFor, but its work rolls back with the joined request that has failed. Write what "
+                                + "must stay in a method with REQUIRES_NEW");
+                    }
+                }
+            });
         }
     }
 
@@ -324,13 +349,22 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             RuntimeException translated = BootClasses.HAS_HIBERNATE && e.getCause() instanceof RollbackException rollback
                     ? ChangedSessions.translateFailure(rollback.getCause()) : null;
             if (translated == null) {
-                throw e.getCause() == null ? e : new UnexpectedRollbackException(
-                        "JTA transaction unexpectedly rolled back: " + explainRollback(e.getCause()), e.getCause());
+                throw e.getCause() == null ? e : new UnexpectedRollbackException("JTA transaction unexpectedly rolled back: "
+                        + explainRollback(e.getCause()), markConflict(e.getCause()));
             }
             throw jta.framework().refusesAllDoubts() ? translated : new UnexpectedRollbackException(
                     "JTA transaction rolled back, because its entities could not be written: " + translated.getMessage(),
                     new RollbackException(e.getCause().getMessage()).initCause(translated));
         }
+    }
+
+    /** Spring Retry looks among the causes for the exception that a local transaction would have thrown. */
+    private static Throwable markConflict(Throwable error) {
+        if (NestedExceptionUtils.getMostSpecificCause(error) instanceof SQLException root
+                && String.valueOf(root.getSQLState()).matches("40001|40P01") && error instanceof RollbackException) {
+            return new RollbackException(error.getMessage()).initCause(new CannotAcquireLockException(root.getMessage(), error));
+        }
+        return error;
     }
 
     /** The outer exceptions only name the phase of the commit. */

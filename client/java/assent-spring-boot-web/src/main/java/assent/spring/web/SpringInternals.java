@@ -25,10 +25,11 @@ public final class SpringInternals {
 
     /** Only a subclass may ask for the innermost transactional method. */
     private abstract static class Aspect extends TransactionAspectSupport {
-        static String findMethodWithoutCommitRule() {
+        static String findMethod(boolean hasCommitRule) {
             TransactionInfo info = currentTransactionInfo();
             return info == null || String.valueOf(info.getTransactionAttribute())
-                    .contains("," + RuleBasedTransactionAttribute.PREFIX_COMMIT_RULE) ? null : info.getJoinpointIdentification();
+                    .contains("," + RuleBasedTransactionAttribute.PREFIX_COMMIT_RULE) != hasCommitRule ? null
+                    : info.getJoinpointIdentification();
         }
 
         static boolean isMarked() {
@@ -98,8 +99,16 @@ public final class SpringInternals {
 
     /** Within a commit: its method, if that has thrown an exception and has no rule that asks for a commit. Otherwise null. */
     public static String findFailedMethod() {
-        String method = Aspect.findMethodWithoutCommitRule();
-        return method != null && StackWalker.getInstance().walk(frames -> frames.limit(COMMIT_FRAMES)
+        return filterFailed(Aspect.findMethod(false));
+    }
+
+    /** The same for a method that has such a rule. */
+    public static String findMethodThatKeepsWork() {
+        return filterFailed(Aspect.findMethod(true));
+    }
+
+    private static String filterFailed(String method) {
+        return method != null && StackWalker.getInstance().walk(frames -> frames.skip(1).limit(COMMIT_FRAMES)
                 .anyMatch(frame -> frame.getMethodName().equals("completeTransactionAfterThrowing"))) ? method : null;
     }
 

@@ -1,0 +1,166 @@
+package assent.steps;
+
+import static assent.steps.LateCommitChecks.assertWarns;
+import static assent.steps.Service.POSTGRESQL;
+import static assent.steps.Service.openAccount;
+import static assent.steps.Service.readBalance;
+import static assent.steps.Shop.store;
+import static assent.steps.StepsTest.assertRefused;
+import static assent.steps.StepsTest.collectWarnings;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import assent.steps.Shop.Code;
+import assent.steps.Shop.Way;
+import jakarta.persistence.Entity;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
+import jakarta.persistence.Id;
+import jakarta.persistence.Table;
+import jakarta.persistence.Version;
+import java.io.IOException;
+import java.sql.Connection;
+import java.util.List;
+import java.util.Objects;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.function.Executable;
+import org.springframework.dao.ConcurrencyFailureException;
+import org.springframework.dao.OptimisticLockingFailureException;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.SingleConnectionDataSource;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/** Programs that are right in plain Spring keep their result with steps and joined requests, or are told otherwise. */
+class SpringSemanticsTest {
+    private static Service s;
+    private static EntityManager entities;
+
+    @Entity
+    @Table(name = "purse")
+    static class Purse {
+        @Id
+        int id;
+        long cents;
+        @Version
+        int version;
+    }
+
+    @BeforeAll
+    static void start() {
+        s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a",
+                "assent.transaction-timeout=10m");
+        entities = SharedEntityManagerCreator.createSharedEntityManager(s.context.getBean(EntityManagerFactory.class));
+    }
+
+    @AfterAll
+    static void stop() {
+        s.close();
+    }
+
+    private static void runMethod(int timeoutSeconds, Code work) {
+        TransactionTemplate method = new TransactionTemplate(s.context.getBean(PlatformTransactionManager.class));
+        method.setTimeout(timeoutSeconds);
+        method.executeWithoutResult(status -> Shop.run(work));
+    }
+
+    private static void assertCause(Class<?> type, Executable action) {
+        Throwable error = assertThrows(RuntimeException.class, action);
+        assertTrue(Stream.iterate(error, Objects::nonNull, Throwable::getCause).anyMatch(type::isInstance),
+                Service.describe(error));
+    }
+
+    @Test
+    void anOutermostMethodKeepsItsTimeout() throws Exception {
+        int account = openAccount(POSTGRESQL);
+        Code add = () -> s.stock.add(account, 1, Way.JDBC);
+        Code slow = () -> {
+            add.run();
+            runMethod(1, () -> Service.await("it times out", s.jta::getRollbackOnly));
+        };
+        Shop.Plain plain = s.context.getBean(Shop.Plain.class);
+        assertRefused("TimeoutException", () -> s.run(true, () -> s.call(s, slow)));
+        assertRefused("timed out after PT1S", () -> s.run(true, () -> plain.runPlain(store(slow), 0)));
+        assertEquals(0, readBalance(POSTGRESQL, account));
+        Code inner = () -> s.stock.runWithin(() -> runMethod(1, () -> s.jdbc().execute("select pg_sleep(1.2)")));
+        Service.awaitEnd(s.run(true, () -> s.call(s, () -> s.stock.runWithin(() -> List.of(add, inner).forEach(Shop::run)))));
+        assertEquals(1, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void workThatNoRollbackForCannotKeepCausesAWarning() {
+        int account = openAccount(POSTGRESQL);
+        String text = "has noRollbackFor";
+        assertWarns(s, text, () -> assertThrows(RuntimeException.class,
+                () -> s.run(true, () -> s.call(s, () -> {
+                    assertThrows(IOException.class, () -> s.stock.addAndKeep(account));
+                    s.jta.setRollbackOnly();
+                }))));
+        assertEquals(0, readBalance(POSTGRESQL, account));
+        assertWarns(s, null, () -> Service.awaitEnd(s.run(true,
+                () -> s.call(s, () -> assertThrows(IOException.class, () -> s.stock.addAndKeep(account))))));
+        assertEquals(2, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void theResultOfAStepShowsTheChangesOfLaterSteps() {
+        int account = openAccount(POSTGRESQL);
+        s.run(true, () -> {
+            Shop.Account result = s.stock.open(account, true);
+            s.stock.take(account, 20, Way.JPA);
+            assertEquals(-21, result.balance);
+            s.stock.take(account, 300, Way.JPA);
+            assertEquals(-321, result.balance);
+        });
+        assertRefused("changed the field balance", () -> s.run(true, () -> {
+            Shop.Account result = s.stock.open(account, true);
+            s.stock.take(account, 20, Way.JPA);
+            result.balance = 7;
+        }));
+    }
+
+    @Test
+    void aStepThatDeletesAnEntityOfItsCallerCausesAWarning() {
+        for (boolean loads : List.of(false, true)) {
+            int account = openAccount(POSTGRESQL);
+            int other = openAccount(POSTGRESQL);
+            List<String> warnings = collectWarnings("assent.spring", "This may be", () -> s.run(true, () -> {
+                s.stock.load(loads ? account : other);
+                s.stock.delegate(store(() -> entities.remove(s.stock.load(account))), 0);
+            }));
+            assertEquals(loads, warnings.stream().anyMatch(each -> each.contains("it deletes a")), warnings.toString());
+        }
+    }
+
+    @Test
+    void aConflictHasTheCauseThatARetryExpects() throws Exception {
+        int account = openAccount(POSTGRESQL);
+        int other = openAccount(POSTGRESQL);
+        Service.connect(POSTGRESQL).execute("create table purse as select 1 as id, 0::bigint as cents, 0 as version");
+        assertCause(OptimisticLockingFailureException.class, () -> s.run(true, () -> {
+            entities.find(Purse.class, 1).cents -= 10;
+            s.stock.take(other, 1, Way.JDBC);
+            Service.connect(POSTGRESQL).update("update purse set cents = 50, version = 1");
+        }));
+        SingleConnectionDataSource source = new SingleConnectionDataSource(POSTGRESQL, true);
+        try {
+            JdbcTemplate rival = new JdbcTemplate(source);
+            assertCause(ConcurrencyFailureException.class, () -> s.run(true, () -> {
+                s.jta.setTransactionIsolation(Connection.TRANSACTION_SERIALIZABLE);
+                rival.execute("begin isolation level serializable; select * from account where id = " + account);
+                s.jdbc().queryForList("select * from purse");
+                rival.update("update purse set cents = 60");
+                s.stock.add(account, 1, Way.JDBC);
+                rival.execute("commit");
+            }));
+        } finally {
+            source.destroy();
+        }
+        assertEquals(0, readBalance(POSTGRESQL, account));
+    }
+}
