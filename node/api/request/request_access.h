@@ -32,8 +32,8 @@ struct request_reader {
 };
 struct request_reader request_make_reader(const struct node *node, const struct principal *p,
                                           struct assent_bytes bytes, bool query);
-/* UNKNOWN_OUTCOME, with a sentence in `why`, if the reader would act on a placeholder.  `lacking` is the result
- * of seal_open_tree().  The command has run, and another node can give its result. */
+/* UNKNOWN_OUTCOME, with a sentence in `why`, if the reader would act on a placeholder.  `lacking` is the
+ * result of seal_open_tree().  The command has run, and another node can give its result. */
 int request_check_keys(const struct request_reader *reader, uint32_t lacking, char *why, size_t why_size);
 
 #endif /* NODE_REQUEST_ACCESS_H */
