@@ -11,6 +11,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import assent.jta.DoubtfulWork;
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
 import jakarta.persistence.Entity;
@@ -53,8 +54,7 @@ class SpringSemanticsTest {
 
     @BeforeAll
     static void start() {
-        s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a",
-                "assent.transaction-timeout=10m");
+        s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a");
         entities = SharedEntityManagerCreator.createSharedEntityManager(s.context.getBean(EntityManagerFactory.class));
     }
 
@@ -76,20 +76,24 @@ class SpringSemanticsTest {
     }
 
     @Test
-    void anOutermostMethodKeepsItsTimeout() throws Exception {
+    void anOutermostMethodThatExceedsItsTimeoutIsReported() throws Exception {
         int account = openAccount(POSTGRESQL);
         Code add = () -> s.stock.add(account, 1, Way.JDBC);
-        Code slow = () -> {
-            add.run();
-            runMethod(1, () -> Service.await("it times out", s.jta::getRollbackOnly));
-        };
+        Code pause = () -> s.jdbc().execute("select pg_sleep(1.1)");
+        Code slow = () -> runMethod(1, () -> List.of(add, pause).forEach(Shop::run));
         Shop.Plain plain = s.context.getBean(Shop.Plain.class);
-        assertRefused("TimeoutException", () -> s.run(true, () -> s.call(s, slow)));
-        assertRefused("timed out after PT1S", () -> s.run(true, () -> plain.runPlain(store(slow), 0)));
-        assertEquals(0, readBalance(POSTGRESQL, account));
-        Code inner = () -> s.stock.runWithin(() -> runMethod(1, () -> s.jdbc().execute("select pg_sleep(1.2)")));
-        Service.awaitEnd(s.run(true, () -> s.call(s, () -> s.stock.runWithin(() -> List.of(add, inner).forEach(Shop::run)))));
-        assertEquals(1, readBalance(POSTGRESQL, account));
+        String text = "has exceeded its timeout";
+        assertWarns(s, text, () -> Service.awaitEnd(s.run(true, () -> s.call(s, slow))));
+        assertWarns(s, text, () -> s.run(true, () -> plain.runPlain(store(slow), 0)));
+        assertWarns(s, null, () -> Service.awaitEnd(s.run(true, () -> s.call(s, () -> runMethod(600, slow)))));
+        assertEquals(6, readBalance(POSTGRESQL, account));
+        s.jta.doubtPolicy().setRefused(List.of(DoubtfulWork.TIMEOUTS), false);
+        try {
+            assertRefused(text, () -> s.run(true, () -> s.call(s, slow)));
+        } finally {
+            s.jta.doubtPolicy().setRefused(List.of(), false);
+        }
+        assertEquals(6, readBalance(POSTGRESQL, account));
     }
 
     @Test

@@ -306,11 +306,6 @@ public final class AssentJta
         }
     }
 
-    /** Not part of the API. The starter calls it for an outermost method with a timeout, in a joined request or a step. */
-    public void limitMethod(BooleanSupplier running, int timeoutSeconds) {
-        requireTransaction().limitMethod(running, Duration.ofSeconds(timeoutSeconds));
-    }
-
     /** Sends the remaining reports for up to five seconds, then closes all pools. */
     @Override
     public void close() {

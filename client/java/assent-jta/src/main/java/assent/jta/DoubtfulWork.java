@@ -46,7 +46,9 @@ public enum DoubtfulWork {
     /** A transaction commits after {@code EntityManager.clear()} has dropped the change of an entity. */
     CLEARED_ENTITIES,
     /** The JSON of a message lacks a part of its payload. */
-    PAYLOADS;
+    PAYLOADS,
+    /** An outermost transactional method of a joined request or a step has exceeded its timeout. */
+    TIMEOUTS;
 
     /** Not part of the API. Its name in a property. */
     public String formatName() {

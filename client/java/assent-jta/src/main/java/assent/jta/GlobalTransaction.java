@@ -88,8 +88,7 @@ final class GlobalTransaction implements Transaction {
     private final AssentJta jta;
     private final CallThreads.Opened call = new CallThreads.Opened();
     private final long beginTime = System.nanoTime();
-    private final Future<?> timer;
-    private Future<?> methodTimer = CompletableFuture.completedFuture(null);
+    private Future<?> timer;
     private Integer isolation;
     private boolean timerStopped;
     /** The first exception of a synchronization before the completion. */
@@ -115,31 +114,20 @@ final class GlobalTransaction implements Transaction {
         } catch (RollbackException e) {
             throw AssentJta.systemError("cannot begin a transaction", e);
         }
-        this.timer = guarded != null ? methodTimer : jta.schedule(() -> expire(timeout), timeout);
+        this.timer = guarded != null ? CompletableFuture.completedFuture(null) : jta.schedule(() -> expire(timeout), timeout);
         jta.statistics().active.increment();
     }
 
     /** In the transaction of a guard, only a transactional method has a timeout. */
     void noteMethod(BooleanSupplier running, Duration timeout) {
         if (guarded != null && guarded.noteMethod(running)) {
-            startMethodTimer(running, timeout);
+            timer.cancel(false);
+            timer = jta.schedule(() -> {
+                if (running.getAsBoolean()) {
+                    expire(timeout);
+                }
+            }, timeout);
         }
-    }
-
-    /** Without the library's transaction around it, the method would have begun one with this timeout. */
-    void limitMethod(BooleanSupplier running, Duration timeout) {
-        if (guarded == null) {
-            startMethodTimer(running, timeout);
-        }
-    }
-
-    private void startMethodTimer(BooleanSupplier running, Duration timeout) {
-        methodTimer.cancel(false);
-        methodTimer = jta.schedule(() -> {
-            if (running.getAsBoolean()) {
-                expire(timeout);
-            }
-        }, timeout);
     }
 
     /** That count for the running statement. Hibernate checks the optimistic locks of a method only within the commit. */
@@ -405,7 +393,6 @@ final class GlobalTransaction implements Transaction {
     private synchronized boolean stopTimer() {
         timerStopped = true;
         timer.cancel(false);
-        methodTimer.cancel(false);
         return !expired;
     }
 

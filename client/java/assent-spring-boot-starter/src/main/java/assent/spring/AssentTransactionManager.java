@@ -13,6 +13,7 @@ import jakarta.transaction.UserTransaction;
 import java.sql.SQLException;
 import java.util.Map;
 import java.util.Objects;
+import java.util.concurrent.TimeUnit;
 import javax.transaction.xa.XAException;
 import org.apache.geronimo.transaction.manager.SetRollbackOnlyException;
 import org.springframework.beans.factory.BeanFactory;
@@ -58,6 +59,10 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     }
 
     private record Ending(Object transaction, Views views) {
+    }
+
+    /** Of an outermost method, which would have begun a transaction without the library's. {@code method} may be null. */
+    private record Deadline(TransactionStatus status, String method, long nanoTime) {
     }
 
     private record Restoration(Runnable restoreViews) implements TransactionSynchronization {
@@ -241,7 +246,8 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             if (!status.isNewTransaction() && isOutsideMethods()) {
                 noteOutermostMethod(status);
                 if (determineTimeout(definition) > 0) {
-                    jta.limitMethod(() -> !status.isCompleted(), determineTimeout(definition));
+                    jta.putResource(Deadline.class, new Deadline(status, definition.getName(),
+                            System.nanoTime() + TimeUnit.SECONDS.toNanos(determineTimeout(definition))));
                 }
                 if (!isGlobalRollbackOnParticipationFailure() && !definition.isReadOnly()) {
                     jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, "without "
@@ -282,6 +288,8 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         }
         if (status.isNewTransaction()) {
             Mappers.evictLater(false);
+        } else if (jta.isActive() && jta.getResource(Deadline.class) instanceof Deadline deadline && deadline.status == status) {
+            checkDeadline(deadline);
         }
         if (isInJoinedRequest(status)) {
             JoinedMethods.find(jta, beans).leave(status);
@@ -303,6 +311,19 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
                 || BootClasses.HAS_HIBERNATE && !status.isReadOnly() && ChangedSessions.hasChanges())) {
             jta.reportListedDoubt(DoubtfulWork.CHECKED_EXCEPTIONS, method + " has thrown a checked exception, after which Spring "
                     + "commits its work so far. Add rollbackFor or noRollbackFor to its @Transactional");
+        }
+    }
+
+    /** The callback of a step is not refused, because it would then never finish. */
+    private void checkDeadline(Deadline deadline) {
+        if (System.nanoTime() - deadline.nanoTime > 0 && !jta.getRollbackOnly()) {
+            String reason = Objects.requireNonNullElse(deadline.method, "a transactional method") + " has exceeded its timeout, "
+                    + "which does not apply within a joined request or a step. Set the timeout in its caller";
+            if (jta.isJoined() && !jta.isInStep()) {
+                jta.reportListedDoubt(DoubtfulWork.TIMEOUTS, reason);
+            } else {
+                jta.doubtPolicy().warn(DoubtfulWork.TIMEOUTS, DoubtPolicy.Refusal.NEVER, reason);
+            }
         }
     }
 

@@ -14,6 +14,7 @@ import java.util.function.Consumer;
 import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import java.util.stream.IntStream;
+import org.hibernate.bytecode.enhance.spi.LazyPropertyInitializer;
 import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.event.service.spi.EventListenerRegistry;
@@ -136,14 +137,21 @@ public final class StaleEntities {
             caller.doubt.warn("it changes a " + persister.getEntityName() + " that its caller has loaded, and the caller's "
                     + "entity keeps the old values. Return what the caller needs");
         }
-        if (caller.returned != null && event.getOldState() != null) {
+        if (caller.returned != null && event.getOldState() != null
+                && !caller.returned.findValues(event.getEntity().getClass(), event.getId()).isEmpty()) {
             Type[] types = persister.getPropertyTypes();
             // With a new version, saving that entity could overwrite the changes of others to its remaining fields.
             String version = persister.isVersioned() ? persister.getVersionMapping().getPartName() : null;
             caller.updates.add(new CallerEntities.Update(event.getEntity(), event.getId(), IntStream.range(0, types.length)
-                    .filter(i -> !types[i].isCollectionType() && !types[i].isSame(event.getOldState()[i], event.getState()[i]))
+                    .filter(i -> isChanged(types[i], event.getOldState()[i], event.getState()[i]))
                     .mapToObj(i -> persister.getPropertyNames()[i]).filter(name -> !name.equals(version)).toList()));
         }
+    }
+
+    /** With bytecode enhancement, a lazy attribute may lack either value. */
+    private static boolean isChanged(Type type, Object loaded, Object value) {
+        return !type.isCollectionType() && value != LazyPropertyInitializer.UNFETCHED_PROPERTY
+                && (loaded == LazyPropertyInitializer.UNFETCHED_PROPERTY || !type.isSame(loaded, value));
     }
 
     /** Returns whether the caller has loaded the entity. */
