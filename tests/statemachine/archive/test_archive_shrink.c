@@ -315,9 +315,15 @@ static void what_needs_an_operator_stays_whole(void **state)
     assert_string_equal(find_form(h, "stopped"), "gone");
 }
 
+struct alerts {
+    int inner, outer;
+};
+
 static void count_alerts(void *data, const struct sm_event *e)
 {
-    *(int *)data += e->kind == SM_EVENT_CALL && e->outcome == SM_OUTCOME_SUCCESS && e->detail.size > 0;
+    struct alerts *alerts = data;
+    *(e->xid.base[0] == 'o' ? &alerts->outer : &alerts->inner) +=
+        e->kind == SM_EVENT_CALL && e->outcome == SM_OUTCOME_SUCCESS && e->detail.size > 0;
 }
 
 static uint32_t count_heuristic(struct sm_harness *h)
@@ -333,7 +339,7 @@ static void a_rollback_reports_an_outcome_at_every_stage(void **state)
     enum { ACTIVE, ROLLING_BACK, ROLLED_BACK, SHRUNK, STAGES };
     struct sm_harness *h = *state;
     char outer[16], inner[16], query[64];
-    int alerts = 0;
+    struct alerts alerts = {0, 0};
     enable_archive(h, 0);
     sm_on_event(h->sm, count_alerts, &alerts);
     for (int stage = ACTIVE; stage < STAGES; stage++) {
@@ -361,7 +367,9 @@ static void a_rollback_reports_an_outcome_at_every_stage(void **state)
         }
         sm_advance(h, 8 * DAY_MS);
         fire_timers(h);
-        assert_int_equal(alerts, stage + 1);
+        assert_int_equal(alerts.inner, stage + 1);
+        /* Until the outer one has ended, its final event has the outcome. */
+        assert_int_equal(alerts.outer, stage < ROLLED_BACK ? 0 : stage - ROLLING_BACK);
         assert_int_equal(count_heuristic(h), 2);
         assert_int_equal(sm_ask(h, QUERY_TXN, query), ASSENT_OK);
         assert_string_equal(sm_text(h, "status"), "ROLLED_BACK");
