@@ -162,7 +162,10 @@ static void on_hazard_examined(struct databases_request *r, const struct conn_an
 {
     if (a->class == CONN_LOST) {
         task_fail(r, a);
-    } else if (a->class == CONN_DONE && a->rows->n > 0) {
+    } else if (a->class != CONN_DONE) {
+        task_say(r, "the statement could not be examined: %s", a->error);
+        warn_of_statement(r, "");
+    } else if (a->rows->n > 0) {
         task_say(r, "%s", rows_text(a->rows, 0, 0));
         warn_of_statement(r, "");
     } else {

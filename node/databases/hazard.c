@@ -62,6 +62,10 @@ bool hazard_find_query(const char *statement, bool at, bool postgresql, struct h
     while (take_word(&statement, fillers))
         continue;
     statement += strspn(statement, SPACES);
-    out->name = (struct assent_bytes){(const uint8_t *)statement, strcspn(statement, SPACES "(,")};
+    size_t size = 0;
+    for (bool quoted = false;
+         statement[size] != 0 && (quoted || strchr(SPACES "(,", statement[size]) == NULL); size++)
+        quoted ^= statement[size] == (postgresql ? '"' : '`');
+    out->name = (struct assent_bytes){(const uint8_t *)statement, size};
     return out->name.size > 0;
 }

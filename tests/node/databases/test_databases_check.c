@@ -32,13 +32,15 @@ static bool find_owner(void *data, struct assent_bytes name, struct sm_resource 
 
 static void list_statements(void *data, struct assent_bytes resource, sm_statement_cb cb, void *cb_data)
 {
-    static const char *const rows[][2] = {
+    const char *const rows[][2] = {
         {"read", "select * from account where id = :id"},
         {"debit", "update account set balance = balance - :amount where id = :id"},
         {"log", "insert into journal values (1)"},
         {"lost", "delete from missing"},
         {"ends", "CALL ends(:id)"},
         {"stays", "call stays(:id)"},
+        {"quoted", PG("call \"two words\"(:id)", "call `two words`(:id)")},
+        {"unreadable", PG("call U&\"stays\"(:id)", "call stays(:id)")},
         {"at-journal", "insert  into journal(n) values (1)"},
         {"at-account", "update account set balance = 0"},
     };
@@ -145,6 +147,8 @@ static void procedures_that_commit_and_tables_without_triggers_are_named(void **
     world_exec("%s",
                PG("create procedure stays(n int) language plpgsql as 'begin perform 1 as commit_id; end'",
                   "create procedure stays(n int) begin select 1 as commit_id; end"));
+    world_exec("%s", PG("create procedure \"two words\"(n int) language plpgsql as 'begin commit; end'",
+                        "create procedure `two words`(n int) begin commit; end"));
     world_enrol("account");
     world_exec("create table fee (id int primary key)");
     world_enrol_table("fee");
@@ -156,6 +160,8 @@ static void procedures_that_commit_and_tables_without_triggers_are_named(void **
     expect_line("branch ends: the procedure ends commits", true);
     expect_line("branch at-journal: the table journal is not enrolled", true);
     expect_line("AT mode, table fee", true);
+    expect_line("branch quoted: the procedure two words commits", true);
+    expect_line("branch unreadable: the statement could not be examined", world_postgresql);
     expect_line("branch stays", false);
     expect_line("branch log", false);
     expect_line("branch at-account", false);
