@@ -68,8 +68,8 @@ static void call_start(struct databases_request *r, const struct sm_work *work)
     r->identification = IDENTIFY_REQUIRE;
     if (c->options.merged) {
         task_refuse(r, SM_OUTCOME_SUCCESS, "%s", c->inspects ? "it is a part of the branch before it" : "");
-    } else if (bytes_have_prefix(work->payload,
-                                 bytes_of(SEALED_MARK))) { /* it may say where the evidence is */
+    } else if (bytes_have_prefix(work->payload, bytes_of(SEALED_MARK))) {
+        /* The payload may say where the evidence is. */
         task_refuse(r, SM_OUTCOME_ERROR, "this node cannot decrypt the payload (seal-key-file)");
     } else if (!work_copy(r, work, &xid)) {
         task_refuse(r, SM_OUTCOME_ERROR, "no memory");

@@ -9,9 +9,9 @@
 #include "common/codec/bytes.h"
 #include "common/codec/command.h"
 #include "node/databases/databases.h"
+#include "node/executor/format/executor_form.h"
 #include "node/leader/checks/archive_check.h"
 #include "node/replica/context.h"
-#include "node/seal/seal.h"
 #include "statemachine/binding.h"
 
 /* For one branch; below what an HTTP request may take. */
@@ -89,15 +89,13 @@ static int inspect_branch(struct commit_check *check, struct sm_work *work)
 {
     struct node *node = check->node;
     uint8_t *payload = malloc(work->payload.size + 1);
-    size_t size = 0;
-    uint32_t key;
+    char why[1];
     if (payload == NULL)
         return ASSENT_NOMEM;
     struct assent_bytes ns;
     (void)sm_work_xid(work, &ns);
     /* Without its key, the inspection fails like one of an unreachable database. */
-    if (seal_untext(node->seal, ns, work->payload, payload, &size, &key) == SEAL_OPENED)
-        work->payload = (struct assent_bytes){payload, size};
+    (void)call_unseal(node->seal, ns, &work->payload, payload, why, sizeof why);
     snprintf(check->branch, sizeof check->branch, "branch %.*s at %.*s", (int)work->branch.size,
              (const char *)work->branch.base, (int)work->url.size, (const char *)work->url.base);
     check->request = databases_inspect(node->databases, work, TIMEOUT_MS, on_inspected, check);
