@@ -183,6 +183,9 @@ static enum exit_code count_archive(const struct ctl *ctl, struct counts *c)
     /* A node of an older release has no archive. */
     const bool failed = a.code != EXIT_DONE && strcmp(a.error, "NO_ROUTE") != 0;
     const enum exit_code code = failed ? show_failure(ctl, &a) : EXIT_DONE;
+    const char *former = json_string_value(json_object_get(a.data, "former"));
+    if (former != NULL)
+        show_error("the disabled archive (%s) is not counted: keep its keys", former);
     c->with_archive = json_is_true(json_object_get(a.data, "enabled"));
     json_array_foreach(json_object_get(a.data, "keys"), i, row)
         count(c, (uint64_t)json_integer_value(json_object_get(row, "key")),

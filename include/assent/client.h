@@ -597,7 +597,8 @@ int assent_workflow_prepare(struct assent_client *client, const struct assent_tx
  * ASSENT_BRANCH_EXISTS if a result is recorded for (branch, op) already. */
 int assent_workflow_step(struct assent_client *client, const char *xid, const char *branch, const char *op,
                          bool succeeded, const char *data_json);
-/* End a workflow as committed or as rolled back.  `reason` and `result_json` may be NULL. */
+/* End a workflow as committed or as rolled back.  `reason` and `result_json` may be NULL.
+ * ASSENT_EXISTS if it has ended that way already, but with another result. */
 int assent_workflow_end(struct assent_client *client, const char *xid, bool committed, const char *reason,
                         const char *result_json);
 

@@ -10,12 +10,37 @@
 #define SCHEMA_DEFAULT  "assent_archive"
 #define KEEP_MS_DEFAULT 60000u
 
+/* The resource and schema of the archive that was disabled last are kept, because its values still need their keys. */
+#define LEVEL_FORMER_ARCHIVE 24
+#define FORMER_KEY           "archive_former"
+#define LOCATION_BYTES_MAX   (RESOURCE_NAME_BYTES_MAX + ARCHIVE_SCHEMA_BYTES_MAX + 16)
+
 static const struct assent_bytes no_xid = {NULL, 0};
+
+static struct assent_bytes write_location(const struct sm_archive *archive, char out[LOCATION_BYTES_MAX])
+{
+    snprintf(out, LOCATION_BYTES_MAX, "%.*s, schema %.*s", (int)archive->resource.size,
+             (const char *)archive->resource.base, (int)archive->schema.size,
+             (const char *)archive->schema.base);
+    return bytes_of(out);
+}
+
+/* False: none was disabled, or it is `archive`. */
+static bool find_former(struct apply *a, const struct sm_archive *archive, struct assent_bytes *former)
+{
+    char location[LOCATION_BYTES_MAX];
+    return store_get(a->txn, STORE_META, bytes_of(FORMER_KEY), former) &&
+           !bytes_equal(*former, write_location(archive, location));
+}
 
 /* Writes the pairs of an archive; `enabled` false shows one that was just disabled, or none. */
 static int write_status(struct apply *a, const struct sm_archive *archive, bool enabled)
 {
-    codec_map(a->out, 12u + (archive->retention_error.size > 0));
+    struct assent_bytes former;
+    const bool has_former = find_former(a, archive, &former);
+    codec_map(a->out, 12u + (archive->retention_error.size > 0) + has_former);
+    if (has_former)
+        codec_pair_text(a->out, "former", former);
     codec_pair_bool(a->out, "enabled", enabled);
     codec_pair_text(a->out, "resource", archive->resource);
     codec_pair_text(a->out, "schema", archive->schema);
@@ -90,9 +115,9 @@ int archive_put(struct apply *a)
     const int rv = check_target(a, archive);
     if (rv != ASSENT_OK)
         return rv;
-    snprintf(subject, sizeof subject, "%.*s, schema %.*s, retentionDays %" PRIu64 ", keepMs %" PRIu64,
-             (int)archive->resource.size, (const char *)archive->resource.base, (int)archive->schema.size,
-             (const char *)archive->schema.base, archive->retention_days, archive->keep_ms);
+    const size_t size = write_location(archive, subject).size;
+    snprintf(subject + size, sizeof subject - size, ", retentionDays %" PRIu64 ", keepMs %" PRIu64,
+             archive->retention_days, archive->keep_ms);
     audit_act(a, "archive_put", no_xid, bytes_of(subject),
               ARCHIVE_PUT_BY); /* the backfill queues the first */
     if (!enabled)
@@ -111,6 +136,9 @@ int archive_remove(struct apply *a)
     snprintf(subject, sizeof subject, "%.*s, backlog %" PRIu64 "%s", (int)s.shown.resource.size,
              (const char *)s.shown.resource.base, s.shown.next - s.shown.written,
              s.shown.backfilling ? ", backfill unfinished" : "");
+    char location[LOCATION_BYTES_MAX];
+    if (a->level >= LEVEL_FORMER_ARCHIVE)
+        store_put(a->txn, STORE_META, bytes_of(FORMER_KEY), write_location(&s.shown, location));
     archive_reset_queue(a, 0);
     archive_forget_writes(a->txn, 0);
     audit_act(a, "archive_remove", no_xid, bytes_of(subject), ARCHIVE_REMOVE_BY);

@@ -137,6 +137,7 @@ struct txn {
     bool releases;            /* its prepared branches are rolled back although it `waits` */
     bool releases_at;         /* and so are its AT branches */
     bool outbox;              /* a message whose query goes to a registered database: outbox.h */
+    bool no_topics;           /* a message that is known to have gone to plain URLs only */
     bool default_owner;       /* `owner` is the application that sent the begin, which named none */
     bool asked;               /* to roll back, by the application: nothing went wrong */
     uint32_t call_timeout_ms; /* 0: the executor's default */

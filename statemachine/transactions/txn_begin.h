@@ -32,6 +32,7 @@ bool txn_branch_differs(struct apply *a, struct assent_bytes xid, const struct t
 bool saga_submit_differs(struct apply *a, struct assent_bytes xid, const struct txn *there);
 bool message_differs(struct apply *a, struct assent_bytes xid, const struct txn *there);
 bool workflow_prepare_differs(struct apply *a, struct assent_bytes xid, const struct txn *there);
+bool workflow_end_differs(struct apply *a, struct assent_bytes xid, const struct txn *there);
 /* Write the first branches of a new transaction, its custom data and its deadline.  Does not
  * save the head. */
 void txn_write(struct apply *a, struct assent_bytes xid, struct txn *t, const struct branch_plan *plans,

@@ -23,12 +23,13 @@ enum {
     SHRUNK_HAS_INCARNATION = 8,
     SHRUNK_IS_ASKED = 16,
     SHRUNK_HAS_DEADLINE = 32,
-    SHRUNK_IS_EXECUTED = 64
+    SHRUNK_IS_EXECUTED = 64,
+    SHRUNK_HAS_NO_TOPICS = 128
 };                                                     /* with those above */
 enum { TXN_HAS_ORDERING_KEY = 8, TXN_IS_OUTBOX = 16 }; /* in their place, in a head that has not shrunk */
 enum { TXN_HAS_STEPS = 32, TXN_RELEASES = 64, TXN_HAS_DEFAULT_OWNER = 128 }; /* likewise */
-enum { TXN_ORDERS_CONFIRMS = TXN_IS_OUTBOX }; /* with TXN_HAS_STEPS, which no message has */
-enum { TXN_RELEASES_AT = 1 }; /* in a further byte at the end, which is left out if it is zero */
+enum { TXN_ORDERS_CONFIRMS = TXN_IS_OUTBOX };        /* with TXN_HAS_STEPS, which no message has */
+enum { TXN_RELEASES_AT = 1, TXN_HAS_NO_TOPICS = 2 }; /* in a last byte, which is left out if it is zero */
 enum { SAGA_IS_CONCURRENT = 1, SAGA_HAS_EDGES = 2 };
 
 static void txn_key(struct store_key *k, struct assent_bytes xid, enum txn_row_kind kind)
@@ -127,7 +128,8 @@ static void encode_shrunk(struct row_writer *w, const struct txn *t)
     row_put_u8(w, (uint8_t)t->style);
     row_put_u8(w, (uint8_t)(encode_tail_flags(t) | (t->incarnation.token != 0 ? SHRUNK_HAS_INCARNATION : 0) |
                             (t->asked ? SHRUNK_IS_ASKED : 0) | (t->execute ? SHRUNK_IS_EXECUTED : 0) |
-                            (t->deadline_us != 0 ? SHRUNK_HAS_DEADLINE : 0)));
+                            (t->deadline_us != 0 ? SHRUNK_HAS_DEADLINE : 0) |
+                            (t->no_topics ? SHRUNK_HAS_NO_TOPICS : 0)));
     row_put_u32(w, t->head_digest);
     row_put_u32(w, t->plans_digest);
     put_short_number(w, created);
@@ -165,6 +167,7 @@ static void decode_shrunk(struct assent_bytes r, struct txn *t)
     decode_tail_flags(t, flags);
     t->asked = (flags & SHRUNK_IS_ASKED) != 0;
     t->execute = (flags & SHRUNK_IS_EXECUTED) != 0;
+    t->no_topics = (flags & SHRUNK_HAS_NO_TOPICS) != 0;
     t->head_digest = row_take_u32(&r);
     t->plans_digest = row_take_u32(&r);
     const uint64_t created = take_short_number(&r);
@@ -240,7 +243,9 @@ struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t size)
                   (t->outbox ? TXN_IS_OUTBOX : 0) | (t->steps ? TXN_HAS_STEPS : 0) |
                   (t->orders_confirms ? TXN_ORDERS_CONFIRMS : 0) | (t->releases ? TXN_RELEASES : 0) |
                   (t->default_owner ? TXN_HAS_DEFAULT_OWNER : 0));
-    const bool tail = t->outcome != TXN_OUTCOME_NONE || flags != 0 || t->releases_at;
+    const uint8_t last =
+        (uint8_t)((t->releases_at ? TXN_RELEASES_AT : 0) | (t->no_topics ? TXN_HAS_NO_TOPICS : 0));
+    const bool tail = t->outcome != TXN_OUTCOME_NONE || flags != 0 || last != 0;
     if (t->tracestate.size > 0 || tail)
         row_put_bytes(&w, t->tracestate);
     if (tail) {
@@ -251,8 +256,8 @@ struct assent_bytes txn_encode(const struct txn *t, uint8_t *room, size_t size)
         row_put_bytes(&w, t->ordering_key);
         row_put_u64(&w, t->ordering_position);
     }
-    if (t->releases_at)
-        row_put_u8(&w, TXN_RELEASES_AT);
+    if (last != 0)
+        row_put_u8(&w, last);
     return row_written(&w);
 }
 
@@ -329,7 +334,9 @@ void txn_decode(struct txn *t, struct assent_bytes value)
             t->ordering_key = row_take_bytes(&r);
             t->ordering_position = row_take_u64(&r);
         }
-        t->releases_at = r.size > 0 && (row_take_u8(&r) & TXN_RELEASES_AT) != 0;
+        flags = r.size > 0 ? row_take_u8(&r) : 0;
+        t->releases_at = (flags & TXN_RELEASES_AT) != 0;
+        t->no_topics = (flags & TXN_HAS_NO_TOPICS) != 0;
     }
     assert(r.size == 0);
     assert(t->status > 0 && t->status < TXN_STATUS_NR);

@@ -270,6 +270,15 @@ int workflow_step(struct apply *a)
     return ASSENT_OK;
 }
 
+#define LEVEL_ONE_RESULT 24
+
+bool workflow_end_differs(struct apply *a, struct assent_bytes xid, const struct txn *there)
+{
+    const struct assent_bytes result = arg_bytes(a->command, WORKFLOW_END_RESULT);
+    return a->level >= LEVEL_ONE_RESULT && result.size > 0 && there->mode == TXN_MODE_WORKFLOW &&
+           txn_ended(there->status) && !bytes_equal(txn_row_get(a->txn, xid, TXN_ROW_RESULT), result);
+}
+
 /* End a workflow.  One that has ended the same way answers as it did then; with `keep` one that
  * cannot be ended answers with its present state. */
 int workflow_end(struct apply *a)
@@ -284,7 +293,11 @@ int workflow_end(struct apply *a)
     enum txn_status end = outcome == SM_OUTCOME_SUCCESS ? TXN_COMMITTED : TXN_ROLLED_BACK;
     bool keep =
         rv != ASSENT_TXN_NOT_FOUND && rv != ASSENT_TXN_IN_DOUBT && arg_bool(c, WORKFLOW_END_KEEP, false);
-    if (rv != ASSENT_OK && (keep || (rv == ASSENT_TXN_DECIDED && t.status == end)))
+    const bool is_repeated = rv == ASSENT_TXN_DECIDED && t.status == end;
+    if (is_repeated && !keep && !txn_is_original(a, &t) && workflow_end_differs(a, xid, &t))
+        return refuse(a, ASSENT_EXISTS, "the workflow is %s with another result, which prepare returns",
+                      txn_status_name(t.status));
+    if (rv != ASSENT_OK && (keep || is_repeated))
         return txn_answer(a, xid, &t);
     if (rv != ASSENT_OK)
         return rv;

@@ -397,6 +397,10 @@ def check_access(pg, participant):
         assert "secret" not in pg.execute("table tenants.transactions") and '"step' not in pg.execute("table tenants.branches")
         until(lambda: json.loads(cluster.ctl("--json", "key", "status").stdout) == [{"key": 1, "texts": 8, "archived": 8}],
               "only the archive needs the key")
+        assert cluster.ctl("archive", "disable").returncode == 0
+        assert "the disabled archive (history, schema tenants) is not counted" in cluster.ctl("key", "status").stderr
+        enable(cluster, "tenants")
+        assert not cluster.ctl("key", "status").stderr
 
         cluster.nodes[0].stop()
         cluster.secure()
@@ -435,8 +439,10 @@ def list_repeatable_requests(url, era, secret):
         "prepared": ("message/prepare", {"timeoutMs": 0, "steps": [step]}),
         "sent": ("message", {"steps": [step]}),
         "flow": ("workflow/prepare", {"name": "n", "data": data}),
+        "ended": ("workflow/prepare", {"data": data}),
         "typed": ("saga", {"businessType": "pay", "businessData": data})}
     return [*((path, {"xid": f"{name}-{era}", **body}, None) for name, (path, body) in by_xid.items()),
+            ("workflow/end", {"xid": f"ended-{era}", "status": "SUCCEEDED", "result": data}, None),
             ("branch", {"xid": f"open-{era}", "branch": "b", **branch}, None),
             ("saga", {"steps": [step]}, f"object-{era}"),
             ("saga", {"steps": [{"payload": json.dumps(data)}]}, f"string-{era}")]
@@ -461,7 +467,7 @@ def check_repeats(pg, participant):
             for new_keys in False, True:
                 assert list(send(era, f"secret-{era}", new_keys)) == first, (era, new_keys)
             assert [code for _, code in send(era, "secret-other")] == [
-                *["EXISTS"] * 7, "BRANCH_EXISTS", "KEY_REUSED", "KEY_REUSED", "BRANCH_EXISTS"], era
+                *["EXISTS"] * 9, "BRANCH_EXISTS", "KEY_REUSED", "KEY_REUSED", "BRANCH_EXISTS"], era
 
     with Cluster(BUILD) as cluster:
         node = cluster.nodes[0]
@@ -481,7 +487,7 @@ def check_repeats(pg, participant):
             body = list_repeatable_requests(url, era, f"secret-{era}")[3][1]
             cluster.call("POST", "/transaction/message", body)  # submits the prepared message
             cluster.call("POST", "/transaction/workflow/end", {"xid": f"flow-{era}", "status": "SUCCEEDED"})
-            for name in "saga", "large", "prepared", "sent", "flow", "typed":
+            for name in "saga", "large", "prepared", "sent", "flow", "ended", "typed":
                 await_shrunk(cluster, f"{name}-{era}")
         repeat_all()
         node.stop()

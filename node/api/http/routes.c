@@ -204,7 +204,7 @@ SHAPE(quotas, "QuotaPage", LIST("quotas", quota), NEXT);
 SHAPE(archive_key, "ArchiveKey", UINT("key"), UINT("texts"));
 SHAPE(archive, "Archive", BOOL("enabled"), TEXT("resource"), TEXT("schema"), UINT("retentionDays"),
       UINT("keepMs"), UINT("backlog"), TIME("oldestUs"), UINT("lagMs"), BOOL("backfilling"), UINT("written"),
-      UINT("missing"), TEXT("lastError"), MAYBE(TEXT, "retentionError"),
+      UINT("missing"), TEXT("lastError"), MAYBE(TEXT, "retentionError"), MAYBE(TEXT, "former"),
       {"keys", ANSWER_OBJECTS, ANSWER_MAYBE, NULL, &archive_key});
 SHAPE(act, "Act", TIME("timeUs"), TEXT("act"), TEXT("by"), TEXT("reason"), TEXT("xid"), TEXT("branch"),
       TEXT("subject"), WORD_IF("before", WORDS_STATUS), WORD_IF("after", WORDS_STATUS), UINT("position"),

@@ -243,6 +243,8 @@ static int head_parse(struct apply *a, struct txn *t)
 
 /* The digest of a message to a topic is stored, because its branches have only the subscribers' URLs. */
 #define LEVEL_TOPIC_DIGESTS 23
+/* Any other message is marked, because one without a digest may also be older than that level. */
+#define LEVEL_NO_TOPICS 24
 
 static bool has_topics(const struct apply *a)
 {
@@ -287,6 +289,9 @@ static int message_same(struct apply *a, struct assent_bytes xid, const struct t
 {
     struct assent_bytes url = {NULL, 0};
     char buffer[OUTBOX_URL_BYTES];
+    *same = false;
+    if (there->no_topics && has_topics(a))
+        return ASSENT_OK;
     if (there->shrunk)
         return match_digest(a, xid, there, t, same);
     if (there->callback) {
@@ -321,7 +326,8 @@ static void message_write(struct apply *a, struct assent_bytes xid, struct txn *
         t->deadline_us = ask_us;
     txn_write(a, xid, t, p->branches, p->n, MESSAGE_OPTIONS);
     struct digest_maker digest;
-    if (a->level >= LEVEL_TOPIC_DIGESTS && has_topics(a) && digest_command(a, t, &digest) == ASSENT_OK)
+    t->no_topics = a->level >= LEVEL_NO_TOPICS && p->topics_n == 0;
+    if (a->level >= LEVEL_TOPIC_DIGESTS && p->topics_n > 0 && digest_command(a, t, &digest) == ASSENT_OK)
         txn_store_topic_digest(a->txn, xid, &digest);
     outbox_add(a, xid, t);
     if (t->ordering_key.size > 0)

@@ -38,6 +38,8 @@ static const struct submission {
      "'businessType':'pay','businessData':{'n':2}"},
     {COMMAND_MESSAGE_SUBMIT, 0, "'steps':[" DELIVERY("http://p/a", 1) "]",
      "'steps':[" DELIVERY("http://p/b", 1) "]"},
+    {COMMAND_MESSAGE_SUBMIT, 0, "'steps':[" DELIVERY("http://p/1", 1) "]",
+     "'steps':[" DELIVERY("topic://news", 1) "]"},
     {COMMAND_MESSAGE_PREPARE, COMMAND_MESSAGE_SUBMIT,
      "'queryUrl':'http://p/q','steps':[" DELIVERY("topic://news", 1) "]",
      "'queryUrl':'http://p/q','steps':[" DELIVERY("topic://news", 2) "]"},

@@ -148,6 +148,18 @@ static void another_topic_is_no_repetition(void **state)
     assert_int_equal(sm_run(h, COMMAND_MESSAGE_SUBMIT, TO("b")), ASSENT_EXISTS);
 }
 
+static void a_topic_is_no_repetition_of_a_plain_url(void **state)
+{
+    static const char plain[] = "{'xid':'t','steps':[{'actionUrl':'http://p/1','payload':{'n':1}}]}";
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':24,'draw':258,'cluster':5,'incarnation':1,'wallUs':1}");
+    ok(h, COMMAND_TOPIC_SUBSCRIBE, SUBSCRIBE("a", "p/2"));
+    ok(h, COMMAND_MESSAGE_SUBMIT, plain);
+    sm_reincarnate(h);
+    assert_int_equal(sm_run(h, COMMAND_MESSAGE_SUBMIT, TO("a")), ASSENT_EXISTS);
+    ok(h, COMMAND_MESSAGE_SUBMIT, plain);
+}
+
 static void copies_have_a_bound(void **state)
 {
     struct sm_harness *h = *state;
@@ -223,11 +235,17 @@ int main(void)
 {
 #define T(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
     static const struct CMUnitTest tests[] = {
-        T(every_change_counts_the_version),         T(what_cannot_be_changed_is_refused),
-        T(a_topic_has_so_many_subscribers_at_most), T(a_step_becomes_a_branch_per_subscriber),
-        T(an_unknown_or_empty_topic_is_refused),    T(a_repeated_message_stands_by_its_first_subscribers),
-        T(another_topic_is_no_repetition),          T(copies_have_a_bound),
-        T(a_namespace_has_topics_of_its_own),       T(pages_follow_one_another),
+        T(every_change_counts_the_version),
+        T(what_cannot_be_changed_is_refused),
+        T(a_topic_has_so_many_subscribers_at_most),
+        T(a_step_becomes_a_branch_per_subscriber),
+        T(an_unknown_or_empty_topic_is_refused),
+        T(a_repeated_message_stands_by_its_first_subscribers),
+        T(a_topic_is_no_repetition_of_a_plain_url),
+        T(another_topic_is_no_repetition),
+        T(copies_have_a_bound),
+        T(a_namespace_has_topics_of_its_own),
+        T(pages_follow_one_another),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

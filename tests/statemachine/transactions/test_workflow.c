@@ -81,6 +81,20 @@ static void an_end_keeps_its_result(void **state)
     }
 }
 
+static void a_second_end_with_another_result_is_refused(void **state)
+{
+    struct sm_harness *h = *state;
+    ok(h, COMMAND_FEATURE_LEVEL, "{'level':24,'draw':258,'cluster':5,'incarnation':1,'wallUs':1}");
+    ok(h, COMMAND_WORKFLOW_PREPARE, PREPARED);
+    for (int i = 0; i < 2; i++)
+        ok(h, COMMAND_WORKFLOW_END, "{'xid':'t','status':'SUCCEEDED','result':3}");
+    assert_int_equal(sm_run(h, COMMAND_WORKFLOW_END, "{'xid':'t','status':'SUCCEEDED','result':4}"),
+                     ASSENT_EXISTS);
+    ok(h, COMMAND_WORKFLOW_END, "{'xid':'t','status':'SUCCEEDED'}");
+    ok(h, COMMAND_WORKFLOW_END, "{'xid':'t','status':'SUCCEEDED','result':4,'keep':true}");
+    assert_string_equal(show(h, "result"), "3");
+}
+
 static void a_door_may_ask_what_stands_in_the_way(void **state)
 {
     struct sm_harness *h = *state;
@@ -367,12 +381,19 @@ int main(void)
 {
 #define T(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
     static const struct CMUnitTest tests[] = {
-        T(what_was_recorded_is_given_back),          cmocka_unit_test(an_end_keeps_its_result),
-        T(a_door_may_ask_what_stands_in_the_way),    T(a_step_is_recorded_once),
-        T(somebody_is_called_when_nothing_is_heard), T(failed_callbacks_back_off),
-        T(without_a_callback_nobody_is_called),      T(a_preparation_may_be_repeated),
-        T(a_paused_workflow_takes_nothing),          T(what_is_wrong_changes_nothing),
-        T(what_is_recorded_always_fits_one_answer),  cmocka_unit_test(random_runs_record_each_step_once),
+        T(what_was_recorded_is_given_back),
+        cmocka_unit_test(an_end_keeps_its_result),
+        T(a_second_end_with_another_result_is_refused),
+        T(a_door_may_ask_what_stands_in_the_way),
+        T(a_step_is_recorded_once),
+        T(somebody_is_called_when_nothing_is_heard),
+        T(failed_callbacks_back_off),
+        T(without_a_callback_nobody_is_called),
+        T(a_preparation_may_be_repeated),
+        T(a_paused_workflow_takes_nothing),
+        T(what_is_wrong_changes_nothing),
+        T(what_is_recorded_always_fits_one_answer),
+        cmocka_unit_test(random_runs_record_each_step_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
