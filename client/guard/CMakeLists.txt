@@ -56,5 +56,8 @@ endfunction()
 
 assent_guard_library(assent-guard "Participants' guard of assent: the logic" guard.c run.c scope.c)
 assent_guard_part(pq POSTGRESQL libpq libpq-dev postgresql.c)
+if(TARGET assent_guard_pq)
+    target_link_options(assent_guard_pq PRIVATE -Wl,-z,nodelete) # see late_writes.h
+endif()
 assent_guard_part(mariadb MARIADB libmariadb libmariadb-dev mariadb.c)
 assent_guard_part(redis REDIS hiredis libhiredis-dev redis.c)

@@ -12,6 +12,7 @@
 
 #include "assent/guard.h"
 #include "client/guard/encoding.h"
+#include "client/guard/late_writes.h"
 #include "common/guard_sql.h"
 
 /* SQLSTATEs by longest prefix first; lost connections come before these. */
@@ -381,10 +382,33 @@ static int execute_statement(void *db, const char *sql, struct assent_guard_resu
     return run(db, sql, 0, NULL, NULL, result);
 }
 
+struct watched_work {
+    PGconn *conn;
+    assent_guard_work_cb work;
+    void *data;
+};
+
+/* Work whose writes have stayed has neither failed nor refused.  As a success without its transaction, it
+ * leaves the branch unfinished. */
+static int watch_work(void *data, struct assent_guard_result *result)
+{
+    const struct watched_work *watched = data;
+    if (!late_writes_watch_connection(watched->conn))
+        return ASSENT_NOMEM;
+    const int rc = watched->work(watched->data, result);
+    if (!late_writes_have_stayed(watched->conn))
+        return rc;
+    if (PQtransactionStatus(watched->conn) != PQTRANS_IDLE)
+        pq_rollback(watched->conn);
+    result->verdict = ASSENT_GUARD_RUN;
+    return ASSENT_OK;
+}
+
 int assent_guard_pq_run(struct pg_conn *conn, const struct assent_guard_call *call, assent_guard_work_cb work,
                         void *data, struct assent_guard_result *result)
 {
-    return assent_guard_run(&store, execute_statement, conn, call, work, data, result);
+    struct watched_work watched = {conn, work, data};
+    return assent_guard_run(&store, execute_statement, conn, call, watch_work, &watched, result);
 }
 
 int assent_guard_pq_outcome(struct pg_conn *conn, const struct assent_guard_call *call, uint32_t wait_ms,

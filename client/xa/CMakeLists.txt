@@ -43,6 +43,7 @@ if(TARGET assent_guard_pq)
         postgresql.c switch_postgresql.c
         LIBS assent_xa assent_guard_pq PACKAGE PkgConfig::GUARD_POSTGRESQL
         REQUIRES "assent-xa assent-guard-pq" PRIVATE_REQUIRES libpq)
+    target_link_options(assent_xa_pq PRIVATE -Wl,-z,nodelete) # see client/guard/late_writes.h
 endif()
 if(TARGET assent_guard_mariadb)
     assent_xa_library(assent-xa-mariadb "Transactions of assent over several databases: MariaDB"

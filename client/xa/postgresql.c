@@ -19,6 +19,7 @@
 
 #include "assent/xa.h"
 #include "client/guard/encoding.h"
+#include "client/guard/late_writes.h"
 #include "client/xa/coordinator.h"
 #include "client/xa/driver.h"
 #include "common/guard_sql.h"
@@ -67,6 +68,8 @@ static int pq_start(struct xa_branch *b)
         sql, sizeof sql,
         "begin; set assent.branch = '%s'; commit; begin; set assent.branch = 0; set local assent.branch = 1",
         b->name.gid);
+    if (!late_writes_watch_connection(b->conn))
+        return refused(b, ASSENT_NOMEM, "");
     int rc = run(b, sql, 0, NULL, &answer);
     PQclear(answer);
     return rc;
@@ -251,12 +254,12 @@ static int row_failed(struct xa_branch *b, int rc)
     return (rc == ASSENT_NOT_FOUND || rc == ASSENT_FOREIGN) && !b->table_required ? ASSENT_BUSY : rc;
 }
 
-/* PQexec() first discards the results that the program has left unread.  A refused PREPARE or COMMIT has
- * rolled back already.  If the transaction stayed open, the program's next commit would include the
- * branch. */
+/* A refused PREPARE or COMMIT has rolled back already.  If the transaction stayed open, the program's next
+ * commit would include the branch. */
 static int roll_back(struct xa_branch *b)
 {
     PGresult *answer;
+    const bool has_late_writes = late_writes_have_stayed(b->conn);
     const bool is_idle = PQtransactionStatus(b->conn) == PQTRANS_IDLE;
     const bool is_same_session = PQbackendPID(b->conn) == b->backend; /* a lost one has rolled back */
     if (is_idle && b->is_ending)
@@ -269,6 +272,8 @@ static int roll_back(struct xa_branch *b)
     else if (rc != ASSENT_OK && PQstatus(b->conn) == CONNECTION_OK &&
              PQtransactionStatus(b->conn) != PQTRANS_IDLE)
         (void)shutdown(PQsocket(b->conn), SHUT_RDWR);
+    if (has_late_writes && rc != ASSENT_CORRUPT)
+        rc = refused(b, ASSENT_CORRUPT, ENDED_EARLY ", and its later writes have been committed");
     PQclear(answer);
     return rc;
 }

@@ -195,7 +195,7 @@ int assent_guard_pq_branch(struct pg_conn *conn, const struct assent_guard_call 
 /* Guard row: begin a transaction, run `work` if the verdict is RUN, and commit.  Call it without an
  * open transaction.  If `work` fails or refuses, its changes are rolled back; a refused try or action
  * runs again only with a larger token, which the coordinator's retries of a refusal have.
- * If `work` commits, or rolls back and still reports success, this and all later
+ * If `work` commits, or rolls back and then reports success or makes a write that stays, this and all later
  * calls of the branch return ASSENT_CORRUPT until an operator has repaired it. */
 int assent_guard_pq_run(struct pg_conn *conn, const struct assent_guard_call *call, assent_guard_work_cb work,
                         void *data, struct assent_guard_result *result);

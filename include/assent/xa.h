@@ -26,10 +26,10 @@
  * What the functions return (assent/error.h): every call tells one thing for certain.
  *   ASSENT_OK               It is done.
  *   ASSENT_UNKNOWN_OUTCOME  Only assent_xa_commit() returns this: see there.
- *   ASSENT_CORRUPT          A part may be committed: the program has committed a branch by itself,
- *                           a rollback has left writes to a table such as MyISAM, the commit of a
- *                           branch that counted as a reader has failed, or a database has lost its
- *                           prepared branch.
+ *   ASSENT_CORRUPT          A part may be committed: the program has committed a branch by itself
+ *                           or written after its own ROLLBACK, a rollback has left writes to a table
+ *                           such as MyISAM, the commit of a branch that counted as a reader has
+ *                           failed, or a database has lost its prepared branch.
  *   any other code          After assent_xa_commit(): everything is rolled back.  After another
  *                           function: it changed nothing, and the transaction goes on.  If the
  *                           database refused, the codes are those of assent/guard.h.

@@ -70,7 +70,8 @@ static enum assent_guard_outcome prepared(void *conn, const char *gid)
 }
 
 /* Work as a script: + adds 1 to the balance, b begins, c commits, r rolls back, ! fails, ? refuses,
- * # refuses with another verdict, and o switches to another schema. */
+ * # refuses with another verdict, o switches to another schema, s sets a savepoint, t rolls back to it,
+ * q reads, and 0 updates no row. */
 static int run_script(void *data, struct assent_guard_result *result)
 {
     for (const char *step = *(const char **)data; *step != '\0'; step++) {
@@ -84,6 +85,10 @@ static int run_script(void *data, struct assent_guard_result *result)
             sql->exec(a, *step == '+'   ? "update account set balance = balance + 1"
                          : *step == 'b' ? "begin"
                          : *step == 'c' ? "commit"
+                         : *step == 's' ? "savepoint own"
+                         : *step == 't' ? "rollback to own"
+                         : *step == 'q' ? "select balance from account"
+                         : *step == '0' ? "update account set balance = 0 where balance is null"
                                         : "rollback");
     }
     return ASSENT_OK;
@@ -117,7 +122,10 @@ static void work_that_ends_its_transaction_never_counts_as_done(void **state)
         {"confirm", "+?", 409, 200, 1, 0},  {"cancel", "+", 200, 200, 1, 0},
         {"cancel", "+c!", 500, 500, 1, 0},  {"cancel", "+r", 500, 500, 0, 0},
         {"try", "+#", 409, 409, 0, 0},      {"try", "+r?", 409, 409, 0, 0},
-        {"confirm", "+r?", 409, 200, 1, 0},
+        {"confirm", "+r?", 409, 200, 1, 0}, {"try", "+rq0!", 503, 200, 1, 0},
+        {"try", "+rb+!", 503, 200, 1, 0},   {"try", "+rb+r?", 409, 409, 0, 0},
+        {"try", "s+t+", 200, 200, 1, 0},    {"try", "s+t+!", 503, 200, 1, 0},
+        {"try", "s+t+r!", 503, 200, 1, 0},
     };
     /* The state is in the plain row without a scope, then shared with it, then in the scoped row. */
     static const char *const incarnations[] = {NULL, "09cmn1j3f5fjh500", "09cmn1j3f5fjh600"};
@@ -136,6 +144,19 @@ static void work_that_ends_its_transaction_never_counts_as_done(void **state)
             fail_msg("%s %s, layout %zu: %d, %d, effect %ld", op, rows[i / 3].script, i % 3, first, repeated,
                      effect);
     }
+}
+
+static void writes_that_stay_after_a_rollback_are_reported(void **state)
+{
+    static const char *const scripts[] = {"+r+!", "+r+?", "+r+r!", "+rb+c!", "s+r+!"};
+    (void)state;
+    for (size_t i = 0; i < sizeof scripts / sizeof scripts[0]; i++) {
+        const long before = sql->number(b, "select balance from account");
+        assert_int_equal(run_call(scripts[i], NULL, "try", scripts[i]), 500);
+        assert_int_equal(run_call(scripts[i], NULL, "try", "+"), 500);
+        assert_int_equal(sql->number(b, "select balance from account"), before + 1);
+    }
+    assert_int_equal(run_call("after-late-writes", NULL, "try", "+r!"), 503);
 }
 
 static void work_that_goes_on_after_a_rollback_and_fails_leaves_nothing(void **state)
@@ -637,6 +658,8 @@ int guard_sql_run(const struct guard_sql *s)
         CLAIM(a_confirm_by_two_connections_at_once_has_one_effect),
     };
     const struct CMUnitTest held[] = {CLAIM(work_that_goes_on_after_a_rollback_and_fails_leaves_nothing)};
-    return cmocka_run_group_tests(tests, NULL, NULL) +
-           (sql->holds_late_writes ? cmocka_run_group_tests(held, NULL, NULL) : 0);
+    const struct CMUnitTest unheld[] = {CLAIM(writes_that_stay_after_a_rollback_are_reported)};
+    return cmocka_run_group_tests(tests, NULL, NULL) + (sql->holds_late_writes
+                                                            ? cmocka_run_group_tests(held, NULL, NULL)
+                                                            : cmocka_run_group_tests(unheld, NULL, NULL));
 }

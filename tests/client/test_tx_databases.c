@@ -208,6 +208,18 @@ static void a_commit_by_the_program_is_a_hazard(void **state)
     assert_int_equal(tx_rollback(), TX_OK);
 }
 
+static void a_write_after_a_rollback_by_the_program_is_a_hazard(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        move_money();
+        (void)pq_number(own_pq(), "rollback");
+        (void)pq_number(own_pq(), "update account set balance = balance - 1");
+        assert_int_equal(i == 0 ? tx_commit() : tx_rollback(), TX_HAZARD);
+        assert_balances(999 - i, 1000);
+    }
+}
+
 static void the_next_open_ends_what_was_left(void **state)
 {
     (void)state;
@@ -411,6 +423,7 @@ int main(int argc, char **argv)
         CLAIM(one_writer_needs_no_decision),
         CLAIM(a_failed_statement_turns_all_back),
         CLAIM(a_commit_by_the_program_is_a_hazard),
+        CLAIM(a_write_after_a_rollback_by_the_program_is_a_hazard),
         CLAIM(the_next_open_ends_what_was_left),
         CLAIM(commit_and_recovery_work_behind_a_pooler),
         CLAIM(a_lost_connection_is_replaced),

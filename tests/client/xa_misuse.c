@@ -7,6 +7,8 @@
 #include "xa_cluster.h"
 #include "xa_fixture.h"
 
+#define DEBIT "update account set balance = balance - 10"
+
 /* The second round has the shortcuts for a connection whose last transaction wrote. */
 static void a_transaction_that_the_program_has_ended_is_reported(void **state)
 {
@@ -17,6 +19,11 @@ static void a_transaction_that_the_program_has_ended_is_reported(void **state)
     } rows[] = {{"rollback", ASSENT_INVALID, ASSENT_OK, 0},
                 {"rollback; begin", ASSENT_INVALID, ASSENT_OK, 0},
                 {"rollback; begin; update account set balance = 7", ASSENT_INVALID, ASSENT_OK, 0},
+                {"rollback; select 1; delete from late", ASSENT_INVALID, ASSENT_OK, 0},
+                {"savepoint s; rollback to s; " DEBIT "; rollback", ASSENT_INVALID, ASSENT_OK, 0},
+                {"rollback; " DEBIT, ASSENT_CORRUPT, ASSENT_CORRUPT, 10},
+                {"savepoint s; rollback; " DEBIT, ASSENT_CORRUPT, ASSENT_CORRUPT, 10},
+                {"rollback; begin; " DEBIT "; commit; begin", ASSENT_CORRUPT, ASSENT_CORRUPT, 10},
                 {"reset all; commit", ASSENT_CORRUPT, ASSENT_CORRUPT, 10},
                 {"commit", ASSENT_CORRUPT, ASSENT_CORRUPT, 10},
                 {"commit; begin; update account set balance = 7", ASSENT_CORRUPT, ASSENT_CORRUPT, 10}};
@@ -37,6 +44,39 @@ static void a_transaction_that_the_program_has_ended_is_reported(void **state)
         assert_balances(1000 - debited, 1000 + credited);
         assert_free();
     }
+}
+
+static void a_rollback_to_a_savepoint_leaves_the_branch_intact(void **state)
+{
+    (void)state;
+    move_money();
+    (void)pq_number(pg, "savepoint s; rollback to s; " DEBIT);
+    assert_int_equal(assent_xa_rollback(xa), ASSENT_OK);
+    assert_balances(1000, 1000);
+}
+
+static void an_unread_write_or_one_in_a_new_session_is_reported(void **state)
+{
+    (void)state;
+    move_money();
+    assert_int_equal(PQsendQuery(pg, "rollback; " DEBIT), 1);
+    assert_int_equal(assent_xa_rollback(xa), ASSENT_CORRUPT);
+    move_money();
+    PQreset(pg);
+    (void)pq_number(pg, DEBIT);
+    assert_int_equal(assent_xa_commit(xa), ASSENT_CORRUPT);
+    assert_balances(980, 1000);
+    assert_free();
+}
+
+static void mariadb_refuses_a_rollback_of_the_program(void **state)
+{
+    (void)state;
+    move_money();
+    assert_int_not_equal(mysql_query(my, "rollback"), 0);
+    (void)my_number(my, DEBIT " - 1");
+    assert_int_equal(assent_xa_rollback(xa), ASSENT_OK);
+    assert_balances(1000, 1000);
 }
 
 static void unread_results_do_not_keep_a_branch_open(void **state)
@@ -258,6 +298,9 @@ int run_misuse_tests(void)
 {
     const struct CMUnitTest tests[] = {
         CLAIM(a_transaction_that_the_program_has_ended_is_reported),
+        CLAIM(a_rollback_to_a_savepoint_leaves_the_branch_intact),
+        CLAIM(an_unread_write_or_one_in_a_new_session_is_reported),
+        CLAIM(mariadb_refuses_a_rollback_of_the_program),
         CLAIM(unread_results_do_not_keep_a_branch_open),
         CLAIM(a_branch_that_has_lost_its_writes_is_no_reader),
         CLAIM(a_reader_that_fails_at_its_commit_is_reported),
