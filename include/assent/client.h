@@ -668,8 +668,9 @@ void assent_async_close(struct assent_async *async, void (*closed)(void *data), 
 
 /* Send `request`, which is borrowed until the function returns.  `timeout_ms` limits the wait;
  * 0 means the handle's own limit.  If the function returns ASSENT_BUSY, TOO_LARGE, NOMEM or
- * CLOSED, `cb` never fires.  Calls made in one turn of the loop are sent together.  A node that
- * is busy may accept a later one first, so make a call that depends on another in its callback. */
+ * CLOSED, `cb` never fires.  Calls made in one turn of the loop are sent together.  Outstanding
+ * calls run in no defined order: a busy node may accept a later one first, and a query may overtake a
+ * command.  So make a call that depends on another in its callback. */
 int assent_async_call(struct assent_async *async, const struct assent_request *request, uint32_t timeout_ms,
                       assent_async_cb cb, void *data);
 
