@@ -20,28 +20,105 @@
     "local said = run()\n"                                                                                   \
     "return type(said) == 'table' and said or said .. ' ' .. ARGV[#ARGV]\n"
 #define ARGUMENTS_MAX 16
+
+/* perform() runs an effect and notes its commands, which it examines only if the effect has not succeeded.
+ * Redis cannot roll back, and a copy of each key would slow every call.  But counters can be counted back, so
+ * that is done if the effect has left its own key changed and has written nothing else. */
+#define EFFECT_SCRIPT                                                                                        \
+    "local signs = {INCR = 1, INCRBY = 1, HINCRBY = 1, DECR = -1, DECRBY = -1}\n"                            \
+    "local counts, others = {}, {}\n"                                                                        \
+    "local function watch(call) return function(name, ...)\n"                                                \
+    "  local reply = call(name, ...)\n"                                                                      \
+    "  name = tostring(name):upper()\n"                                                                      \
+    "  if not signs[name] then others[name] = true\n"                                                        \
+    "  elseif type(reply) == 'number' then counts[#counts + 1] = {name, ...} end\n"                          \
+    "  return reply\n"                                                                                       \
+    "end end\n"                                                                                              \
+    "local function has_only_counted()\n"                                                                    \
+    "  for name in pairs(others) do\n"                                                                       \
+    "    local info, reads = redis.pcall('COMMAND', 'INFO', name)[1], false\n"                               \
+    "    for _, flag in ipairs(info and info[3] or {}) do reads = reads or flag.ok == 'readonly' end\n"      \
+    "    if not reads then return false end\n"                                                               \
+    "  end\n"                                                                                                \
+    "  return true\n"                                                                                        \
+    "end\n"                                                                                                  \
+    "local function has_changed(key)\n"                                                                      \
+    "  local sums = {}\n"                                                                                    \
+    "  for _, c in ipairs(counts) do\n"                                                                      \
+    "    if c[2] == key then\n"                                                                              \
+    "      local field = c[4] and tostring(c[3]) or ''\n"                                                    \
+    "      sums[field] = (sums[field] or 0) + signs[c[1]] * (c[4] or c[3] or 1)\n"                           \
+    "    end\n"                                                                                              \
+    "  end\n"                                                                                                \
+    "  for _, sum in pairs(sums) do if sum ~= 0 then return true end end\n"                                  \
+    "end\n"                                                                                                  \
+    "local function count_back(name, key, a, b)\n"                                                           \
+    "  if not b then redis.pcall(signs[name] > 0 and 'DECRBY' or 'INCRBY', key, a or 1)\n"                   \
+    "  elseif type(b) == 'number' then redis.pcall(name, key, a, 0 - b)\n"                                   \
+    "  elseif b ~= '0' then redis.pcall(name, key, a, b:match('^-(.*)') or '-' .. b) end\n"                  \
+    "end\n"                                                                                                  \
+    "local function perform(effect, key, arg)\n"                                                             \
+    "  local api = {call = watch(redis.call), pcall = watch(redis.pcall)}\n"                                 \
+    "  setmetatable(api, {__index = redis})\n"                                                               \
+    "  local ok, said = xpcall(function() return effect(key, arg, api, api) end,\n"                          \
+    "    function(e) return e end)\n"                                                                        \
+    "  local failed = not ok or said == 'FAILURE' or type(said) == 'table' and said.err\n"                   \
+    "  if failed and has_changed(key) and has_only_counted() then\n"                                         \
+    "    for i = #counts, 1, -1 do count_back(unpack(counts[i])) end\n"                                      \
+    "  end\n"                                                                                                \
+    "  if not ok then error(said, 0) end\n"                                                                  \
+    "  return said\n"                                                                                        \
+    "end\n"                                                                                                  \
+    "local function effect(key, arg, redis, server)\n"
 /* As from redis.error_reply() and redis.pcall(). */
 #define PASS_ERROR "if type(said) == 'table' and said.err then return said end\n"
 
-/* KEYS: own row, origin's row, the caller's key, own row of earlier releases.  ARGV: "1" if there is an
- * origin, ttl, the caller's argument, own mark.  An undo without its forward call leaves both rows, so that
- * the forward call finds `rollback`. */
-static const char script_head[] =
-    "local own = redis.call('GET', KEYS[1]) or KEYS[4] ~= KEYS[1] and redis.call('GET', KEYS[4])\n"
-    "if own == 'rollback' then return 'LATE' end\n"
-    "if own then return 'DUPLICATE' end\n"
-    "if ARGV[1] == '1' and redis.call('EXISTS', KEYS[2]) == 0 then\n"
-    "  redis.call('SET', KEYS[1], ARGV[4], 'EX', ARGV[2])\n"
-    "  redis.call('SET', KEYS[2], 'rollback', 'EX', ARGV[2])\n"
-    "  return 'EMPTY'\n"
+/* A key of the barrier.  ARGV: ttl, the owner.  Ids with a hyphen can give two branches the same key.  So its
+ * value names its owner, the branch, and any other branch appends its name to the key.  DTM's clients and
+ * earlier releases compare a value only with `rollback`, whose owner is therefore in a second key. */
+#define BARRIER_SCRIPT                                                                                       \
+    "local function find(key)\n"                                                                             \
+    "  local value = redis.call('GET', key)\n"                                                               \
+    "  if ARGV[2] == '' then return value, key end\n"                                                        \
+    "  local spare = key .. '\\30' .. ARGV[2]\n"                                                             \
+    "  local own = redis.call('GET', spare)\n"                                                               \
+    "  local owner = value == 'rollback' and redis.call('GET', key .. '\\30') or\n"                          \
+    "    value and value:match('^op (.+)')\n"                                                                \
+    "  if own or owner and owner ~= ARGV[2] then return own, spare end\n"                                    \
+    "  return value, key\n"                                                                                  \
+    "end\n"                                                                                                  \
+    "local function mark(key)\n"                                                                             \
+    "  redis.call('SET', key, ARGV[2] == '' and 'op' or 'op ' .. ARGV[2], 'EX', ARGV[1])\n"                  \
+    "end\n"                                                                                                  \
+    "local function bar(key)\n"                                                                              \
+    "  redis.call('SET', key, 'rollback', 'EX', ARGV[1])\n"                                                  \
+    "  if ARGV[2] ~= '' then redis.call('SET', key .. '\\30', ARGV[2], 'EX', ARGV[1]) end\n"                 \
     "end\n"
-    "local function effect(key, arg)\n";
-static const char script_tail[] =
-    "\nend\n"
-    "local said = effect(KEYS[3], ARGV[3])\n" PASS_ERROR "if said == 'FAILURE' then return 'REFUSED' end\n"
-    "redis.call('SET', KEYS[1], ARGV[4], 'EX', ARGV[2])\n"
-    "if KEYS[4] ~= KEYS[1] then redis.call('SET', KEYS[4], ARGV[4], 'EX', ARGV[2]) end\n"
-    "return 'RUN'\n";
+
+/* KEYS: own row, origin's row, the caller's key, own row of earlier releases.  Further ARGV: "1" if there
+ * is an origin, the caller's argument.  An undo without its forward call leaves both rows, so that the
+ * forward call finds `rollback`. */
+#define BARRIER_HEAD                                                                                         \
+    BARRIER_SCRIPT                                                                                           \
+    "local own, own_key = find(KEYS[1])\n"                                                                   \
+    "local earlier_key = own_key\n"                                                                          \
+    "if not own and KEYS[4] ~= KEYS[1] then own, earlier_key = find(KEYS[4]) end\n"                          \
+    "if own == 'rollback' then return 'LATE' end\n"                                                          \
+    "if own then return 'DUPLICATE' end\n"                                                                   \
+    "if ARGV[3] == '1' then\n"                                                                               \
+    "  local origin, origin_key = find(KEYS[2])\n"                                                           \
+    "  if not origin then mark(own_key) bar(origin_key) return 'EMPTY' end\n"                                \
+    "end\n"
+static const char script_head[] = BARRIER_HEAD EFFECT_SCRIPT;
+/* Our own effect needs no watching. */
+static const char adjust_head[] = BARRIER_HEAD "local function perform(f, key, arg) return f(key, arg) end\n"
+                                               "local function effect(key, arg)\n";
+static const char script_tail[] = "\nend\n"
+                                  "local said = perform(effect, KEYS[3], ARGV[4])\n" PASS_ERROR
+                                  "if said == 'FAILURE' then return 'REFUSED' end\n"
+                                  "mark(own_key)\n"
+                                  "if earlier_key ~= own_key then mark(earlier_key) end\n"
+                                  "return 'RUN'\n";
 /* Lua's numbers are doubles: above 2^53 the sum is Redis's own, and taken back if it fell
  * below zero. */
 static const char adjust_body[] = "if redis.call('EXISTS', key) == 0 then return 'FAILURE' end\n"
@@ -50,13 +127,10 @@ static const char adjust_body[] = "if redis.call('EXISTS', key) == 0 then return
                                   "  redis.call('DECRBY', key, arg)\n"
                                   "  return 'FAILURE'\n"
                                   "end\n";
-static const char prepared_script[] = "local own = redis.call('GET', KEYS[1])\n"
-                                      "if not own then\n"
-                                      "  redis.call('SET', KEYS[1], 'rollback', 'EX', ARGV[1])\n"
-                                      "  own = 'rollback'\n"
-                                      "end\n"
-                                      "if own == 'rollback' then return 'ABORTED' end\n"
-                                      "return 'COMMITTED'\n";
+static const char prepared_script[] =
+    BARRIER_SCRIPT "local own, own_key = find(KEYS[1])\n"
+                   "if not own then bar(own_key) end\n"
+                   "return own and own ~= 'rollback' and 'COMMITTED' or 'ABORTED'\n";
 
 /* The guard row, found by the rules of scope.c.  KEYS: the plain row, the scoped row (the same for a
  * call without a scope), the caller's key.  ARGV: class (0 try, 1 confirm, 2 cancel), token, ttl (0:
@@ -106,10 +180,9 @@ static const char branch_head[] =
                "local means = 'RUN'\n"
                "if state then means = state:match('^[1-4]$') and ARGV[6 + tonumber(state)] end\n"
                "if not means then return 'CORRUPT' end\n"
-               "if means ~= 'RUN' then put(state) return means end\n"
-               "local function effect(key, arg)\n";
+               "if means ~= 'RUN' then put(state) return means end\n" EFFECT_SCRIPT;
 static const char branch_tail[] = "\nend\n"
-                                  "local said = effect(KEYS[3], ARGV[6])\n" PASS_ERROR
+                                  "local said = perform(effect, KEYS[3], ARGV[6])\n" PASS_ERROR
                                   "if said == 'FAILURE' and not state and ARGV[2] ~= '0' then\n"
                                   "  write(own_key, 'refused', ARGV[2], 'attempt', ARGV[11])\n"
                                   "end\n"
@@ -212,6 +285,13 @@ static void key_make(char to[KEY_BYTES], const struct assent_guard_call *call, c
     snprintf(to, KEY_BYTES, "%s-%s-%s-%02u", call->gid, call->branch, op, use);
 }
 
+/* "": no other ids give the same keys. */
+static const char *get_owner(const struct assent_guard_call *call, char separator)
+{
+    return strchr(call->gid, separator) != NULL || strchr(call->branch, separator) != NULL ? call->branch
+                                                                                           : "";
+}
+
 static int verdict_of(const char *word, struct assent_guard_result *result)
 {
     for (int v = ASSENT_GUARD_RUN; v <= ASSENT_GUARD_REFUSED; v++) {
@@ -224,9 +304,9 @@ static int verdict_of(const char *word, struct assent_guard_result *result)
     return ASSENT_PROTOCOL;
 }
 
-int assent_guard_redis_eval(struct redisContext *redis, struct assent_guard_call *call, const char *lua,
-                            const char *key, const char *arg, uint32_t ttl_s,
-                            struct assent_guard_result *result)
+static int enter_barrier(redisContext *redis, struct assent_guard_call *call, const char *head,
+                         const char *lua, const char *key, const char *arg, uint32_t ttl_s,
+                         struct assent_guard_result *result)
 {
     memset(result, 0, sizeof *result);
     if (ttl_s == 0 || lua == NULL || key == NULL || arg == NULL)
@@ -238,9 +318,9 @@ int assent_guard_redis_eval(struct redisContext *redis, struct assent_guard_call
     key_make(earlier, call, call->op, use);
     key_make(other, call, origin != NULL ? origin : call->op, use);
     snprintf(ttl, sizeof ttl, "%" PRIu32, ttl_s);
-    const char *args[ARGUMENTS_MAX] = {"4", own, other, key, earlier, origin != NULL ? "1" : "0",
-                                       ttl, arg, "op"};
-    int rc = eval(redis, (const char *[]){script_head, lua, script_tail}, args, word, result);
+    const char *args[ARGUMENTS_MAX] = {
+        "4", own, other, key, earlier, ttl, get_owner(call, '-'), origin != NULL ? "1" : "0", arg};
+    int rc = eval(redis, (const char *[]){head, lua, script_tail}, args, word, result);
     if (rc == ASSENT_OK)
         rc = verdict_of(word, result);
     /* Each script is a transaction of its own: after an error the next attempt is of the
@@ -248,6 +328,13 @@ int assent_guard_redis_eval(struct redisContext *redis, struct assent_guard_call
     if (rc == ASSENT_OK)
         call->uses = use;
     return rc;
+}
+
+int assent_guard_redis_eval(struct redisContext *redis, struct assent_guard_call *call, const char *lua,
+                            const char *key, const char *arg, uint32_t ttl_s,
+                            struct assent_guard_result *result)
+{
+    return enter_barrier(redis, call, script_head, lua, key, arg, ttl_s, result);
 }
 
 int assent_guard_redis_adjust(struct redisContext *redis, struct assent_guard_call *call, const char *key,
@@ -258,7 +345,7 @@ int assent_guard_redis_adjust(struct redisContext *redis, struct assent_guard_ca
     if (amount == INT64_MIN) /* has no opposite */
         return ASSENT_INVALID;
     snprintf(text, sizeof text, "%" PRId64, amount);
-    return assent_guard_redis_eval(redis, call, adjust_body, key, text, ttl_s, result);
+    return enter_barrier(redis, call, adjust_head, adjust_body, key, text, ttl_s, result);
 }
 
 int assent_guard_redis_prepared(struct redisContext *redis, const struct assent_guard_call *call,
@@ -272,7 +359,7 @@ int assent_guard_redis_prepared(struct redisContext *redis, const struct assent_
     snprintf(msg.branch, sizeof msg.branch, "00");
     key_make(own, &msg, "msg", 1);
     snprintf(ttl, sizeof ttl, "%" PRIu32, ttl_s);
-    const char *args[ARGUMENTS_MAX] = {"1", own, ttl};
+    const char *args[ARGUMENTS_MAX] = {"1", own, ttl, get_owner(&msg, '-')};
     int rc = eval(redis, (const char *[]){prepared_script, "", ""}, args, word, result);
     if (rc == ASSENT_OK)
         result->outcome = strcmp(word, "COMMITTED") == 0 ? ASSENT_GUARD_COMMITTED : ASSENT_GUARD_ABORTED;
@@ -305,7 +392,7 @@ static int row_make(struct row_args *to, uint32_t ttl_s, const struct assent_gua
     snprintf(to->token, sizeof to->token, "%" PRIu64, call->token);
     snprintf(to->ttl, sizeof to->ttl, "%" PRIu32, ttl_s);
     snprintf(to->begun, sizeof to->begun, "%" PRIu64, scope_begun(call));
-    to->owner = strchr(call->gid, ':') != NULL || strchr(call->branch, ':') != NULL ? call->branch : "";
+    to->owner = get_owner(call, ':');
     return call->token > (uint64_t)INT64_MAX ? ASSENT_TOO_LARGE : ASSENT_OK;
 }
 

@@ -401,6 +401,139 @@ static void ids_with_a_colon_stay_apart(void **state)
     assert_int_equal(vector_branch(&first), ASSENT_GUARD_DUPLICATE);
 }
 
+#define DEBIT "local left = redis.call('DECRBY', key, arg) "
+
+static void the_counters_of_a_failed_effect_are_counted_back(void **state)
+{
+    static const struct {
+        const char *op, *lua;
+        enum assent_guard_verdict verdict; /* 0: an error */
+        long long balance, stock;
+    } rows[] = {
+        {"try", DEBIT "return false", ASSENT_GUARD_RUN, -1, 5},
+        {"try", DEBIT "redis.call('INCRBY', key, arg) return 'FAILURE'", ASSENT_GUARD_REFUSED, 100, 5},
+        {"try", DEBIT "if left < 0 then return 'FAILURE' end", ASSENT_GUARD_REFUSED, 100, 5},
+        {"try", DEBIT "redis.call('hincrby', 'stock', 'tea', -1) redis.call('GET', key) return 'FAILURE'",
+         ASSENT_GUARD_REFUSED, 100, 5},
+        {"try",
+         "redis.call('INCR', key) redis.call('HINCRBY', 'stock', 'tea', '9007199254740993') "
+         "redis.call('HINCRBY', 'stock', 'tea', 0) redis.pcall('DECR', 'stock') return 'FAILURE'",
+         ASSENT_GUARD_REFUSED, 100, 5},
+        {"confirm", DEBIT "return 'FAILURE'", ASSENT_GUARD_REFUSED, 100, 5},
+        {"try", DEBIT "return redis.error_reply('ERR too low')", 0, 100, 5},
+        {"try", DEBIT "redis.call('INCR', 'stock')", 0, 100, 5},
+        {"try", DEBIT "return left + nil", 0, 100, 5},
+        /* The effect has repaired its write, or keeps a count of its refusals. */
+        {"try", DEBIT "redis.call('SET', key, 100) return 'FAILURE'", ASSENT_GUARD_REFUSED, 100, 5},
+        {"try", "redis.call('HINCRBY', 'stock', 'tea', 1) return 'FAILURE'", ASSENT_GUARD_REFUSED, 100, 6},
+    };
+    (void)state;
+    for (size_t i = 0; i < 2 * (sizeof rows / sizeof rows[0]); i++) {
+        struct assent_guard_call call;
+        struct assent_guard_result result;
+        int rc = ASSENT_OK;
+        number(a, "FLUSHALL");
+        number(a, "SET balance 100");
+        number(a, "HSET stock tea 5");
+        for (int is_tested = strcmp(rows[i / 2].op, "try") == 0; is_tested < 2; is_tested++) {
+            const char *lua = is_tested ? rows[i / 2].lua : "", *op = is_tested ? rows[i / 2].op : "try";
+            assert_int_equal(assent_guard_call_init(&call, "tcc", "g", "01", op), ASSENT_OK);
+            rc = i % 2 ? assent_guard_redis_branch(a, &call, lua, "balance", "101", 60, &result)
+                       : assent_guard_redis_eval(a, &call, lua, "balance", "101", 60, &result);
+        }
+        if ((rc == ASSENT_OK) != (rows[i / 2].verdict != 0) || result.verdict != rows[i / 2].verdict ||
+            number(a, "GET balance") != rows[i / 2].balance ||
+            number(a, "HGET stock tea") != rows[i / 2].stock)
+            fail_msg("%s: %s %s", rows[i / 2].lua, assent_guard_verdict_name(result.verdict), result.detail);
+    }
+}
+
+static void an_error_of_a_command_keeps_its_code(void **state)
+{
+    struct assent_guard_call call;
+    struct assent_guard_result result;
+    (void)state;
+    number(a, "HSET stock tea 5");
+    assert_int_equal(assent_guard_call_init(&call, "saga", "g", "01", "action"), ASSENT_OK);
+    assert_int_equal(assent_guard_redis_eval(a, &call, DEBIT, "stock", "1", 60, &result), ASSENT_CONFLICT);
+}
+
+static enum assent_guard_verdict enter_barrier(const char *gid, const char *branch, const char *op)
+{
+    struct assent_guard_call call;
+    struct assent_guard_result result;
+    assert_int_equal(assent_guard_call_init(&call, "saga", gid, branch, op), ASSENT_OK);
+    if (assent_guard_redis_adjust(a, &call, "balance", 1, 60, &result) != ASSENT_OK)
+        fail_msg("%s", result.detail);
+    return result.verdict;
+}
+
+static void ids_with_a_hyphen_stay_apart(void **state)
+{
+    static const char *const ids[][2] = {{"order-1", "debit"}, {"order", "1-debit"}};
+    static const struct {
+        int who; /* -1: start anew */
+        const char *op;
+        enum assent_guard_verdict verdict;
+    } rows[] = {
+        {-1, NULL, 0},
+        {0, "action", ASSENT_GUARD_RUN},
+        {1, "action", ASSENT_GUARD_RUN},
+        {0, "action", ASSENT_GUARD_DUPLICATE},
+        {1, "action", ASSENT_GUARD_DUPLICATE},
+        {1, "compensate", ASSENT_GUARD_RUN},
+        {0, "compensate", ASSENT_GUARD_RUN},
+        {0, "compensate", ASSENT_GUARD_DUPLICATE},
+        {-1, NULL, 0},
+        {0, "action", ASSENT_GUARD_RUN},
+        {1, "compensate", ASSENT_GUARD_EMPTY},
+        {1, "action", ASSENT_GUARD_LATE},
+        {0, "compensate", ASSENT_GUARD_RUN},
+        {-1, NULL, 0},
+        {0, "rollback", ASSENT_GUARD_EMPTY},
+        {1, "prepare", ASSENT_GUARD_RUN},
+        {0, "prepare", ASSENT_GUARD_LATE},
+        {1, "rollback", ASSENT_GUARD_RUN},
+    };
+    (void)state;
+    for (int swap = 0; swap < 2; swap++) {
+        for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+            const char *const *id = ids[rows[i].who == swap];
+            if (rows[i].who < 0) {
+                number(a, "FLUSHALL");
+                number(a, "SET balance 100");
+            } else if (enter_barrier(id[0], id[1], rows[i].op) != rows[i].verdict) {
+                fail_msg("row %zu", i);
+            }
+        }
+    }
+    /* Earlier releases and DTM's clients read and write these keys. */
+    assert_int_equal(enter_barrier("new-1", "a-b", "compensate"), ASSENT_GUARD_EMPTY);
+    assert_value("new-1-a-b-action-01", "rollback");
+    assert_int_equal(number(a, "EXISTS new-1-a-b-compensate-01"), 1);
+    number(a, "MSET old-1-a-b-action-01 op old-2-a-b-action-01 rollback");
+    assert_int_equal(enter_barrier("old-1", "a-b", "action"), ASSENT_GUARD_DUPLICATE);
+    assert_int_equal(enter_barrier("old-1", "a-b", "compensate"), ASSENT_GUARD_RUN);
+    assert_int_equal(enter_barrier("old-2", "a-b", "action"), ASSENT_GUARD_LATE);
+}
+
+static void a_query_ignores_the_message_of_other_ids(void **state)
+{
+    struct assent_guard_call call;
+    struct assent_guard_result result;
+    (void)state;
+    assert_int_equal(enter_barrier("order", "1-00", "msg"), ASSENT_GUARD_RUN);
+    assert_int_equal(enter_barrier("order-2", "00", "msg"), ASSENT_GUARD_RUN);
+    for (int is_sent = 0; is_sent < 2; is_sent++) {
+        const char *gid = is_sent ? "order-2" : "order-1";
+        assert_int_equal(assent_guard_call_init(&call, "msg", gid, "00", "msg"), ASSENT_OK);
+        assert_int_equal(assent_guard_redis_prepared(b, &call, 60, &result), ASSENT_OK);
+        assert_int_equal(result.outcome, is_sent ? ASSENT_GUARD_COMMITTED : ASSENT_GUARD_ABORTED);
+        assert_int_equal(enter_barrier(gid, "00", "msg"),
+                         is_sent ? ASSENT_GUARD_DUPLICATE : ASSENT_GUARD_LATE);
+    }
+}
+
 #define ROUNDS 100
 static void *race(void *data)
 {
@@ -449,6 +582,10 @@ int main(void)
         CLAIM(a_confirm_by_two_connections_at_once_has_one_effect),
         CLAIM(a_prepare_and_a_senders_action_are_found),
         CLAIM(ids_with_a_colon_stay_apart),
+        CLAIM(ids_with_a_hyphen_stay_apart),
+        CLAIM(a_query_ignores_the_message_of_other_ids),
+        CLAIM(the_counters_of_a_failed_effect_are_counted_back),
+        CLAIM(an_error_of_a_command_keeps_its_code),
     };
     signal(SIGPIPE, SIG_IGN); /* hiredis writes to connections the server has closed */
     guard_server_start(&server, GUARD_SERVER_REDIS);
