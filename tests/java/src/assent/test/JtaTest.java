@@ -348,6 +348,48 @@ class JtaTest {
         assertEquals("HEURISTIC", client.status(xid).outcome());
     }
 
+    /** The library's last rollback stands for the cluster's timeout after the death of the process. */
+    @ParameterizedTest
+    @CsvSource({"a, before a commit, 0, ROLLED_BACK", "a, after a commit, 1, ROLLED_BACK HEURISTIC",
+        "b, after b commit, 1, COMMITTED", "h2, after h2 commit, 1, COMMITTED"})
+    void theClusterLearnsTheEndOfAnOnlyWriterWhoseProcessDies(String writer, String lastCall, long balance, String status)
+            throws Exception {
+        AssentClient client = World.client(LONG_NAMESPACE);
+        open(client);
+        String url = Map.of("a", POSTGRESQL, "b", MARIADB, "h2", World.h2()).get(writer);
+        DataSource h2 = jta.dataSource("h2",
+                World.observe(XADataSource.class, World.xa(World.h2()), "h2", call -> onCall.accept(call)), 1);
+        int row = World.openAccount(url);
+        String xid = begin();
+        add(Map.of("a", a, "b", b, "h2", h2).get(writer), row, 1);
+        onCall = call -> {
+            if (call.startsWith(lastCall)) {
+                onCall = later -> { };
+                throw new InternalError("the process stops here");
+            }
+        };
+        assertThrows(Throwable.class, jta::commit);
+        assertEquals(status, World.awaitEnd(client, xid));
+        assertEquals(balance, World.balance(url, row));
+    }
+
+    @Test
+    void anOnlyWriterThatTheClusterKnowsMayDoWhatNoPreparedTransactionCan() throws Exception {
+        AssentClient client = World.client(LONG_NAMESPACE);
+        open(client);
+        String xid = begin();
+        add(a, account, 1);
+        new JdbcTemplate(a).execute("select pg_notify('paid', '')");
+        jta.commit();
+        assertEquals("COMMITTED", World.awaitEnd(client, xid));
+        xid = begin();
+        new JdbcTemplate(b).queryForList("select * from account");
+        jta.commit();
+        assertEquals("COMMITTED", World.awaitEnd(client, xid));
+        assertFalse(calls.stream().anyMatch(call -> call.contains("prepare")), calls.toString());
+        assertEquals(List.of(1L, 0L), balances(account));
+    }
+
     @Test
     void aBranchThatAnAdministratorRolledBackIsHeuristic() throws Exception {
         open(CLIENT);

@@ -101,6 +101,16 @@ final class Branch {
         return !commit && code == XAException.XAER_NOTA ? Ending.AS_DECIDED : Ending.PENDING;
     }
 
+    /** Of a writer. A branch at MariaDB or MySQL counts as one even if it has only read. */
+    boolean seemsToWrite() {
+        return lease == null || !lease.countsAsWriter() || lease.tables().hasChangedRows() || lease.tables().hasCalledRoutine();
+    }
+
+    /** Whether the leader could find out how it has ended. */
+    boolean hasEvidence() {
+        return !application && !id.isLocal() && lease != null && !lease.evidence().isEmpty();
+    }
+
     /** Locks must outlast the work that they protect, and a broker's messages must not overtake the rows. */
     int rankForCommit() {
         return lease == null ? Integer.MAX_VALUE : lease.tables().rankLocks();

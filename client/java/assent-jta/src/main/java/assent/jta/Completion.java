@@ -32,7 +32,7 @@ import javax.transaction.xa.XAResource;
  * The branches of one transaction, and the protocol that ends them.
  *
  * <pre>
- * at most one branch wrote:  it commits in one phase
+ * at most one branch wrote:  it commits in one phase; but see {@link #needsTwoPhases}
  * several wrote, or another
  * service was called:        register, prepare, the cluster decides, commit, report
  * it is nested:              register, prepare, vote; the leader finishes the branches
@@ -108,6 +108,11 @@ final class Completion {
 
     Nesting nesting() {
         return nesting;
+    }
+
+    /** Whether it has begun at the cluster. */
+    boolean isKnown() {
+        return known;
     }
 
     /** Whether it is nested, but has not needed a transaction at the cluster. */
@@ -207,6 +212,8 @@ final class Completion {
                 for (Branch branch : writers) {
                     branch.prepare();
                 }
+            } else if (known && writers.stream().anyMatch(Branch::hasEvidence)) {
+                register(writers); // so that the cluster flags its rollback if this process dies after the commit
             }
             if (!stopTimer.getAsBoolean()) {
                 throw new TimeoutException("the transaction has timed out");
@@ -272,12 +279,21 @@ final class Completion {
 
     /** Whether its outcome concerns more than a local transaction. */
     private boolean hasGlobalWork(List<Branch> writers) {
-        return children.hasWrites() || children.hasAnyStep() || needsTwoPhases(writers)
+        return children.hasWrites() || children.hasAnyStep() || isDistributed(writers)
                 && writers.stream().anyMatch(branch -> branch.lease == null || branch.lease.tables().hasChangedRows());
     }
 
-    private boolean needsTwoPhases(List<Branch> writers) {
+    private boolean isDistributed(List<Branch> writers) {
         return writers.size() > 1 || spansServices();
+    }
+
+    /**
+     * A transaction that has begun at the cluster times out there if this process dies, so even an only writer prepares.
+     * PostgreSQL cannot prepare after NOTIFY, a temporary table or a foreign one, and leaves evidence instead.
+     */
+    private boolean needsTwoPhases(List<Branch> writers) {
+        return isDistributed(writers) || known && writers.stream().anyMatch(branch -> !branch.id.isLocal()
+                && (branch.lease == null || !branch.lease.isPostgresql()) && branch.seemsToWrite());
     }
 
     /**
@@ -393,16 +409,16 @@ final class Completion {
         if (writers.isEmpty() && !readers.isEmpty() && !spansServices()) { // so that an error of its commit is reported
             writers.add(readers.remove(0));
         }
-        if (guarded != null && !writers.isEmpty() && needsTwoPhases(writers)) {
+        if (guarded != null && !writers.isEmpty() && isDistributed(writers)) {
             late.addAll(guarded.selectLate(writers, branches.get(0)));
             writers.removeAll(late);
         }
-        for (Branch branch : writers) {
-            if (needsTwoPhases(writers) && branch.id.isLocal()) {
+        for (Branch branch : needsTwoPhases(writers) ? writers : List.<Branch>of()) {
+            if (branch.id.isLocal()) {
                 String reason = explainLocalWriter(branch, writers);
                 throw nested ? new AssentException("UNSUPPORTED", reason, null) : new IllegalStateException(reason);
             }
-            if (needsTwoPhases(writers) && branch.lease != null && !branch.application) {
+            if (branch.lease != null && !branch.application) {
                 branch.lease.verifyDatabase();
                 branch.lease.writeGuardRow(xid, branch.id.bqual());
             }
@@ -582,8 +598,7 @@ final class Completion {
         if (begun) { // only for its incarnation
             String doubt = failure == null || failure.errorCode == XAException.XA_RBROLLBACK ? null
                     : "its only writing resource may have committed in one phase";
-            Runnable tell = failure == null ? () -> client.post("/transaction/commit", Map.of("xid", xid), null)
-                    : () -> postRollback(doubt);
+            Runnable tell = failure == null ? this::reportCommit : () -> postRollback(doubt);
             if (failure != null && doubt == null || !attempt(tell)) { // or its timeout would record a clean rollback
                 jta.sendLater(tell);
             }
@@ -593,6 +608,14 @@ final class Completion {
         }
         if (failure != null) {
             throw failure;
+        }
+    }
+
+    private void reportCommit() {
+        client.post("/transaction/commit", Map.of("xid", xid, "prepared", true, "finishMs", registered.isEmpty() ? 0 : FINISH_MS),
+                null);
+        if (!registered.isEmpty()) {
+            jta.sendLater(() -> client.post("/transaction/finished", Map.of("xid", xid), null));
         }
     }
 

@@ -37,15 +37,10 @@ final class GuardedCall {
         if (mayHaveRunMethod() && writers.stream().noneMatch(branch -> branch.id.isLocal())) {
             return List.of();
         }
-        if (writers.stream().anyMatch(branch -> branch != first && seemsToWrite(branch.lease))) {
+        if (writers.stream().anyMatch(branch -> branch != first && branch.seemsToWrite())) {
             Warnings.JTA.logOnce("An effect of the guard at {0} also writes elsewhere. That work commits before the guard rows, "
                     + "so a crash can repeat it. Set assent.strict=true to commit both together", first.resource.name());
         }
         return writers.stream().filter(branch -> branch == first || branch.id.isLocal() || !mayHaveRunMethod()).toList();
-    }
-
-    /** A branch at MariaDB or MySQL counts as a writer even if it has only read. */
-    private static boolean seemsToWrite(Pool.Lease lease) {
-        return lease == null || !lease.countsAsWriter() || lease.tables().hasChangedRows() || lease.tables().hasCalledRoutine();
     }
 }

@@ -472,9 +472,14 @@ final class Pool {
                 return onlyRead ? Vote.READ : Vote.WROTE;
             }
             if (transaction.completion.branches().size() == 1 && !transaction.completion.spansServices()) {
-                try (PreparedStatement statement = prepareVote(SETTINGS)) { // it commits in one phase even if it only read
-                    runVote(statement);
-                    return Vote.WROTE;
+                boolean needsEvidence = transaction.completion.isKnown();
+                try (PreparedStatement statement = prepareVote(needsEvidence ? VOTE : SETTINGS)) {
+                    if (needsEvidence) {
+                        readVote(statement);
+                    } else {
+                        runVote(statement);
+                    }
+                    return Vote.WROTE; // it commits in one phase even if it only read
                 }
             }
             String table = guard && !metRefusal ? guardTables.find(session, connection, role) : null;
