@@ -129,6 +129,20 @@ class SpringSemanticsTest {
     }
 
     @Test
+    void theResultOfAStepShowsTheChangesOfInnerSteps() {
+        int account = openAccount(POSTGRESQL);
+        int take = store(() -> s.stock.take(account, 20, Way.JPA));
+        s.run(true, () -> {
+            Shop.Account result = s.stock.open(account, true);
+            s.stock.delegate(take, 0);
+            assertEquals(-21, result.balance);
+            s.stock.delegate(store(() -> s.stock.delegate(take, 0)), 0);
+            assertEquals(-41, result.balance);
+        });
+        assertEquals(-41, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
     void aStepThatDeletesAnEntityOfItsCallerCausesAWarning() {
         for (boolean loads : List.of(false, true)) {
             int account = openAccount(POSTGRESQL);

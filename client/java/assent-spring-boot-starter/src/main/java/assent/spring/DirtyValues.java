@@ -13,8 +13,8 @@ import org.hibernate.persister.entity.EntityPersister;
 import org.hibernate.type.BasicType;
 import org.hibernate.type.Type;
 
-/** Tells a session's changes from values that only look changed. This class is loaded only if Hibernate is present. */
-final class DirtyValues {
+/** Not part of the API. Tells a session's changes from values that only look changed. It needs Hibernate. */
+public final class DirtyValues {
     private DirtyValues() {
     }
 
@@ -54,7 +54,8 @@ final class DirtyValues {
         return reversals;
     }
 
-    static boolean isFetched(Object loaded, Object value) {
+    /** With bytecode enhancement, a lazy attribute may lack either value. */
+    public static boolean isFetched(Object loaded, Object value) {
         return loaded != LazyPropertyInitializer.UNFETCHED_PROPERTY && value != LazyPropertyInitializer.UNFETCHED_PROPERTY;
     }
 }

@@ -4,7 +4,6 @@ import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.StepTransactions;
 import assent.spring.EntityManagers;
-import java.util.ArrayList;
 import java.util.Collections;
 import java.util.HashSet;
 import java.util.List;
@@ -20,54 +19,35 @@ final class CallerEntities {
     final Doubts.Call doubt;
     /** The kinds of entities that the step has changed through Hibernate. {@link StaleEntities} compares their ids. */
     final Set<String> changedEntities = new HashSet<>();
-    /** The results of the caller's earlier steps, or null. */
-    final StepEntities.Returned returned;
-    final List<Update> updates = new ArrayList<>();
     private final StepTransactions.Attempt attempt;
     private long modifiedTables;
 
-    /** The step has written these fields of its own {@code entity}. */
-    record Update(Object entity, Object id, List<String> fields) {
-    }
-
-    private CallerEntities(List<Object> sessions, StepEntities.Returned returned, StepTransactions.Attempt attempt,
-            Doubts.Call doubt) {
+    private CallerEntities(List<Object> sessions, StepTransactions.Attempt attempt, Doubts.Call doubt) {
         this.sessions = sessions;
-        this.returned = returned;
         this.attempt = attempt;
         this.doubt = doubt;
     }
 
     /** Call it before the step's transaction begins. Returns null if the caller has no entities. */
-    static CallerEntities find(AssentJta jta, StepTransactions.Attempt attempt, Doubts.Call doubt) {
+    static CallerEntities find(StepTransactions.Attempt attempt, Doubts.Call doubt) {
         List<Object> open = EntityManagers.listSessions();
         SESSIONS.addAll(open);
         List<Object> sessions = open.stream().filter(EntityManagers::mayHoldEntities).toList();
-        StepEntities.Returned returned =
-                jta.isActive() && jta.getResource(StepEntities.Returned.class) instanceof StepEntities.Returned all ? all : null;
-        if (!sessions.isEmpty()) {
-            attempt.noteEntities();
+        if (sessions.isEmpty()) {
+            return null;
         }
-        return sessions.isEmpty() && returned == null ? null : new CallerEntities(sessions, returned, attempt, doubt);
+        attempt.noteEntities();
+        return new CallerEntities(sessions, attempt, doubt);
     }
 
     /** Call it in the step's transaction. */
     void watchStep(AssentJta jta, StepTransactions transactions) {
         jta.putResource(CallerEntities.class, this);
-        if (!sessions.isEmpty()) {
-            transactions.inspectChanges(changes -> modifiedTables = changes.modified());
-        }
+        transactions.inspectChanges(changes -> modifiedTables = changes.modified());
     }
 
     /** Call it after the step's commit. */
-    void followCommit() {
-        updates.forEach(update -> returned.copyFields(update.entity, update.id, update.fields));
-        if (!sessions.isEmpty()) {
-            reportStaleEntities();
-        }
-    }
-
-    private void reportStaleEntities() {
+    void reportStaleEntities() {
         Set<String> tables = new HashSet<>(attempt.listWrittenTables(doubt));
         for (String role : EntityManagers.listLoadedCollections(sessions, tables)) {
             doubt.warnUnlessRefused(DoubtfulWork.CACHES, "it writes to the table of " + role + ", which its caller has loaded "

@@ -4,6 +4,7 @@ import assent.client.AssentException;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.StepTransactions;
+import assent.spring.DirtyValues;
 import jakarta.persistence.EntityManagerFactory;
 import java.util.Collections;
 import java.util.IdentityHashMap;
@@ -13,8 +14,6 @@ import java.util.Set;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
 import java.util.regex.Pattern;
-import java.util.stream.IntStream;
-import org.hibernate.bytecode.enhance.spi.LazyPropertyInitializer;
 import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.event.service.spi.EventListenerRegistry;
@@ -129,29 +128,33 @@ public final class StaleEntities {
 
     /** A step is about to update this entity. */
     private void checkCaller(PreUpdateEvent event) {
-        if (!jta.isActive() || !(jta.getResource(CallerEntities.class) instanceof CallerEntities caller)) {
-            return;
+        if (jta.isActive() && jta.getResource(CallerEntities.class) instanceof CallerEntities caller
+                && noteChange(caller, event.getPersister(), event.getId())) {
+            caller.doubt.warn("it changes a " + event.getPersister().getEntityName() + " that its caller has loaded, and the "
+                    + "caller's entity keeps the old values. Return what the caller needs");
         }
-        EntityPersister persister = event.getPersister();
-        if (noteChange(caller, persister, event.getId())) {
-            caller.doubt.warn("it changes a " + persister.getEntityName() + " that its caller has loaded, and the caller's "
-                    + "entity keeps the old values. Return what the caller needs");
-        }
-        if (caller.returned != null && event.getOldState() != null
-                && !caller.returned.findValues(event.getEntity().getClass(), event.getId()).isEmpty()) {
-            Type[] types = persister.getPropertyTypes();
-            // With a new version, saving that entity could overwrite the changes of others to its remaining fields.
-            String version = persister.isVersioned() ? persister.getVersionMapping().getPartName() : null;
-            caller.updates.add(new CallerEntities.Update(event.getEntity(), event.getId(), IntStream.range(0, types.length)
-                    .filter(i -> isChanged(types[i], event.getOldState()[i], event.getState()[i]))
-                    .mapToObj(i -> persister.getPropertyNames()[i]).filter(name -> !name.equals(version)).toList()));
+        StepEntities.Returned own = event.getOldState() == null ? null : StepEntities.Returned.find(jta);
+        for (StepEntities.Returned each = own == null ? null : own.callers(); each != null; each = each.callers()) {
+            for (StepEntities.Value value : each.findValues(event.getEntity().getClass(), event.getId())) {
+                if (isChanged(event, value.field().getName())) {
+                    own.copies().add(() -> value.copyFrom(event.getEntity()));
+                }
+            }
         }
     }
 
-    /** With bytecode enhancement, a lazy attribute may lack either value. */
-    private static boolean isChanged(Type type, Object loaded, Object value) {
-        return !type.isCollectionType() && value != LazyPropertyInitializer.UNFETCHED_PROPERTY
-                && (loaded == LazyPropertyInitializer.UNFETCHED_PROPERTY || !type.isSame(loaded, value));
+    /** The version does not count: with it, saving a returned entity could overwrite others' changes to its remaining fields. */
+    private static boolean isChanged(PreUpdateEvent event, String field) {
+        EntityPersister persister = event.getPersister();
+        int index = List.of(persister.getPropertyNames()).indexOf(field);
+        if (index < 0 || persister.isVersioned() && persister.getVersionMapping().getPartName().equals(field)) {
+            return false;
+        }
+        Type type = persister.getPropertyTypes()[index];
+        Object loaded = event.getOldState()[index];
+        Object value = event.getState()[index];
+        return !type.isCollectionType() && loaded != value
+                && !(DirtyValues.isFetched(loaded, value) && type.isSame(loaded, value));
     }
 
     /** Returns whether the caller has loaded the entity. */

@@ -49,6 +49,14 @@ final class StepEntities {
             contents = copyContents(before, depth);
         }
 
+        /** Without steps, {@code source} would be the very entity that the caller holds. The caller's own changes stay. */
+        void copyFrom(Object source) {
+            if (isIn(entity) && hasContentsOf(entity)) {
+                ReflectionUtils.setField(field, entity, ReflectionUtils.getField(field, source));
+                remember(DEPTH_MAX);
+            }
+        }
+
         Field field() {
             return field;
         }
@@ -64,8 +72,16 @@ final class StepEntities {
         }
     }
 
-    /** The fields of the entities that steps have returned to a transaction. */
-    record Returned(Map<List<Object>, List<Value>> byRow) {
+    /**
+     * The fields of the entities that steps have returned to a transaction. If that is a step's, {@code callers} may have those
+     * of its caller, and {@code copies} update them after its commit.
+     */
+    record Returned(Map<List<Object>, List<Value>> byRow, Returned callers, List<Runnable> copies) {
+        /** That of the thread's transaction, or null. */
+        static Returned find(AssentJta jta) {
+            return jta.isActive() ? (Returned) jta.getResource(Returned.class) : null;
+        }
+
         void addValues(List<Value> values, ListableBeanFactory beans) {
             Map<Object, List<Object>> keys = new IdentityHashMap<>();
             Map<Class<?>, Optional<EntityManagerFactory>> units = new HashMap<>();
@@ -74,16 +90,6 @@ final class StepEntities {
                         units.computeIfAbsent(entity.getClass(), type -> findUnit(entity, beans))
                                 .map(unit -> unit.getPersistenceUnitUtil().getIdentifier(entity)).orElse(null)));
                 byRow.computeIfAbsent(key, same -> new ArrayList<>()).add(value);
-            }
-        }
-
-        /** Without steps, {@code source} would be the very entity that the caller holds. The caller's own changes stay. */
-        void copyFields(Object source, Object id, List<String> names) {
-            for (Value value : findValues(source.getClass(), id)) {
-                if (names.contains(value.field.getName()) && value.isIn(value.entity) && value.hasContentsOf(value.entity)) {
-                    ReflectionUtils.setField(value.field, value.entity, ReflectionUtils.getField(value.field, source));
-                    value.remember(DEPTH_MAX);
-                }
             }
         }
 
@@ -137,10 +143,10 @@ final class StepEntities {
         listValues(owners.toArray(), DEPTH_MAX).stream().filter(value -> value.before == unwrap(result)).forEach(values::add);
         if (!values.isEmpty() && TransactionSynchronizationManager.isSynchronizationActive()) {
             if (jta.isActive()) {
-                if (jta.getResource(Returned.class) == null) {
-                    jta.putResource(Returned.class, new Returned(new HashMap<>()));
+                if (Returned.find(jta) == null) {
+                    jta.putResource(Returned.class, new Returned(new HashMap<>(), null, List.of()));
                 }
-                ((Returned) jta.getResource(Returned.class)).addValues(values, beans);
+                Returned.find(jta).addValues(values, beans);
             }
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override

@@ -19,6 +19,9 @@ import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
@@ -116,7 +119,8 @@ final class StepScope {
         definition.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
         definition.setIsolationLevel(isolation);
         definition.setTimeout(attempt == null ? TransactionDefinition.TIMEOUT_DEFAULT : attempt.countRemainingSeconds());
-        CallerEntities caller = attempt != null && HAS_JPA ? CallerEntities.find(jta, attempt, doubt) : null;
+        CallerEntities caller = attempt != null && HAS_JPA ? CallerEntities.find(attempt, doubt) : null;
+        StepEntities.Returned returned = attempt != null && HAS_JPA ? StepEntities.Returned.find(jta) : null;
         Map<Object, Set<String>> filters = HAS_JPA && !isCallback ? EntityManagers.listFilters() : Map.of();
         // The work must neither read the stale entities of open-in-view nor commit changes that no compensation knows.
         Map<Object, Object> views = HAS_JPA ? EntityManagers.unbindViews() : Map.of();
@@ -124,11 +128,15 @@ final class StepScope {
         try {
             TransactionStatus status = isCallback ? PlainCalls.skip(() -> manager.getTransaction(definition))
                     : manager.getTransaction(definition);
+            List<Runnable> copies = new ArrayList<>();
             T result;
             try {
                 transactions.enter(attempt, doubt);
                 if (caller != null) {
                     caller.watchStep(jta, transactions);
+                }
+                if (returned != null) {
+                    jta.putResource(StepEntities.Returned.class, new StepEntities.Returned(new HashMap<>(), returned, copies));
                 }
                 result = work.run();
                 doubt.noteResult(result);
@@ -146,8 +154,9 @@ final class StepScope {
                         + "callbacks. Do their work by hand, and send such work through the outbox", e);
             }
             Mappers.clearCaches();
+            copies.forEach(Runnable::run);
             if (caller != null) {
-                caller.followCommit();
+                caller.reportStaleEntities();
             }
             return result;
         } finally {
