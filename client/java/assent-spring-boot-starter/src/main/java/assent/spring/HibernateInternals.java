@@ -1,29 +1,41 @@
 package assent.spring;
 
 import assent.client.internal.Warnings;
+import assent.spring.web.SpringInternals;
 import java.lang.reflect.Field;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
+import org.hibernate.Session;
 import org.hibernate.Version;
 import org.hibernate.action.internal.EntityIncrementVersionProcess;
 import org.hibernate.action.spi.BeforeTransactionCompletionProcess;
 import org.hibernate.engine.spi.ActionQueue;
 import org.hibernate.engine.spi.SessionImplementor;
-import org.springframework.util.ClassUtils;
+import org.springframework.orm.jpa.EntityManagerFactoryUtils;
+import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.transaction.support.ResourceHolder;
+import org.springframework.transaction.support.ResourceHolderSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ReflectionUtils;
 
-/** All that the starter assumes about Hibernate's private fields. This class is loaded only if Hibernate is present. */
+/** All that the starter assumes about the private fields of Hibernate and of Spring's support for it. It needs Hibernate. */
 final class HibernateInternals {
     /** The fields that lead from the action queue to the work that awaits the commit. Empty if one is missing. */
     private static final List<Field> DEFERRED_WORK = findDeferredWork();
-    private static final Field AUTO_JOIN = findField(
-            "org.hibernate.resource.transaction.backend.jta.internal.JtaTransactionCoordinatorImpl", "autoJoinTransactions");
+    private static final Field AUTO_JOIN = SpringInternals.findOptionalField(
+            "org.hibernate.resource.transaction.backend.jta.internal.JtaTransactionCoordinatorImpl", "autoJoinTransactions",
+            boolean.class);
+    private static final Field IS_NEW = SpringInternals.findField(
+            EntityManagerFactoryUtils.class.getName() + "$TransactionalEntityManagerSynchronization", "newEntityManager",
+            boolean.class);
+    private static final Field HOLDER =
+            SpringInternals.findField(ResourceHolderSynchronization.class.getName(), "resourceHolder", ResourceHolder.class);
 
     private HibernateInternals() {
     }
 
-    /** Call it at the start. It only warns, because most programs need neither. */
+    /** Call it at the start. It fails without a field of Spring, and warns without one of Hibernate, which few programs need. */
     static void checkFields() {
         listMissingFeatures().forEach(feature -> Warnings.SPRING.logOnce("This version of assent's starter does not fully "
                 + "support Hibernate " + Version.getVersionString() + ": " + feature));
@@ -59,6 +71,14 @@ final class HibernateInternals {
         }
     }
 
+    /** Whether Spring has opened it for the transaction, and not for open-in-view. */
+    static boolean isOfTransaction(Session session) {
+        return TransactionSynchronizationManager.getSynchronizations().stream().anyMatch(each ->
+                IS_NEW.getDeclaringClass().isInstance(each) && (Boolean) ReflectionUtils.getField(IS_NEW, each)
+                && ReflectionUtils.getField(HOLDER, each) instanceof EntityManagerHolder holder
+                && holder.getEntityManager().isOpen() && holder.getEntityManager().getDelegate() == session);
+    }
+
     /** Keeps the session out of JTA transactions, and returns what undoes that. Hibernate has this option only at its opening. */
     static Runnable stopJoining(SessionImplementor session) {
         Object coordinator = session.getTransactionCoordinator();
@@ -71,21 +91,14 @@ final class HibernateInternals {
     }
 
     private static List<Field> findDeferredWork() {
-        Field callbacks = findField(ActionQueue.class.getName(), "transactionCompletionCallbacks"); // since Hibernate 7.2
-        Field queue = findField(callbacks == null ? ActionQueue.class.getName()
-                : "org.hibernate.engine.internal.TransactionCompletionCallbacksImpl", "beforeTransactionProcesses");
-        Field processes = queue == null ? null : findField(queue.getType().getName(), "processes");
+        Field callbacks = // since Hibernate 7.2
+                SpringInternals.findOptionalField(ActionQueue.class.getName(), "transactionCompletionCallbacks", null);
+        Field queue = SpringInternals.findOptionalField(callbacks == null ? ActionQueue.class.getName()
+                : "org.hibernate.engine.internal.TransactionCompletionCallbacksImpl", "beforeTransactionProcesses", null);
+        Field processes = queue == null ? null : SpringInternals.findOptionalField(queue.getType().getName(), "processes", null);
         if (processes == null) {
             return List.of();
         }
         return callbacks == null ? List.of(queue, processes) : List.of(callbacks, queue, processes);
-    }
-
-    /** Null if this version lacks it. */
-    private static Field findField(String className, String name) {
-        ClassLoader loader = ActionQueue.class.getClassLoader();
-        Field field = !ClassUtils.isPresent(className, loader) ? null
-                : ReflectionUtils.findField(ClassUtils.resolveClassName(className, loader), name);
-        return field != null && field.trySetAccessible() ? field : null;
     }
 }

@@ -5,9 +5,7 @@ import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy.Refusal;
-import assent.spring.web.SpringInternals;
 import jakarta.persistence.EntityManagerFactory;
-import java.lang.reflect.Field;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.IdentityHashMap;
@@ -26,21 +24,9 @@ import org.hibernate.engine.spi.Status;
 import org.hibernate.persister.entity.EntityPersister;
 import org.hibernate.type.Type;
 import org.springframework.beans.factory.ListableBeanFactory;
-import org.springframework.orm.jpa.EntityManagerFactoryUtils;
-import org.springframework.orm.jpa.EntityManagerHolder;
-import org.springframework.transaction.support.ResourceHolder;
-import org.springframework.transaction.support.ResourceHolderSynchronization;
-import org.springframework.transaction.support.TransactionSynchronizationManager;
-import org.springframework.util.ReflectionUtils;
 
 /** Hibernate's sessions at the boundaries of {@link JoinedMethods}. This class is loaded only if Hibernate is present. */
 final class JoinedSessions {
-    private static final Field IS_NEW = SpringInternals.findField(
-            EntityManagerFactoryUtils.class.getName() + "$TransactionalEntityManagerSynchronization", "newEntityManager",
-            boolean.class);
-    private static final Field HOLDER =
-            SpringInternals.findField(ResourceHolderSynchronization.class.getName(), "resourceHolder", ResourceHolder.class);
-
     private final AssentJta jta;
     /** The sessions that must not be flushed now, with their usual flush mode. */
     private final Map<Session, FlushMode> held = new IdentityHashMap<>();
@@ -74,7 +60,7 @@ final class JoinedSessions {
         EntityManagers.joinBound(null);
         List<Session> sessions = listSessions();
         if (isOutermost) {
-            sessions.stream().filter(JoinedSessions::isOfTransaction).forEach(this::detachEntities);
+            sessions.stream().filter(HibernateInternals::isOfTransaction).forEach(this::detachEntities);
         }
         if (!readOnly) { // as in any transaction, the session of open-in-view now writes all its changes
             List.copyOf(held.keySet()).forEach(this::release);
@@ -98,10 +84,10 @@ final class JoinedSessions {
             if (readOnly) {
                 held.putIfAbsent(session, session.getHibernateFlushMode());
                 boolean changed = session.isDirty();
-                if (changed && isOfTransaction(session)) {
+                if (changed && HibernateInternals.isOfTransaction(session)) {
                     ClearedEntities.clearQuietly(session);
                 }
-                if (!changed || isOfTransaction(session)) {
+                if (!changed || HibernateInternals.isOfTransaction(session)) {
                     release(session);
                 }
             }
@@ -168,14 +154,6 @@ final class JoinedSessions {
         return loaded != null && IntStream.range(0, loaded.length).anyMatch(
                 i -> entry.getPersister().getPropertyTypes()[i].isAssociationType()
                         && (values[i] != loaded[i] || values[i] instanceof PersistentCollection<?> items && items.isDirty()));
-    }
-
-    /** Whether Spring has opened it for the transaction, and not for open-in-view. */
-    private static boolean isOfTransaction(Session session) {
-        return TransactionSynchronizationManager.getSynchronizations().stream().anyMatch(each ->
-                IS_NEW.getDeclaringClass().isInstance(each) && (Boolean) ReflectionUtils.getField(IS_NEW, each)
-                && ReflectionUtils.getField(HOLDER, each) instanceof EntityManagerHolder holder
-                && holder.getEntityManager().isOpen() && holder.getEntityManager().getDelegate() == session);
     }
 
     private boolean isChangedOutside(Session session) {

@@ -123,17 +123,19 @@ public final class SpringInternals {
                 .anyMatch(name -> name.startsWith(EVENTS) || !LIBRARIES.matcher(name).lookingAt());
     }
 
-    public static Field findField(String className, String name, Class<?> type) {
+    /** Null if this version of its library lacks it. A {@code type} of null matches any. */
+    public static Field findOptionalField(String className, String name, Class<?> type) {
         Field field = !ClassUtils.isPresent(className, LOADER) ? null
                 : ReflectionUtils.findField(ClassUtils.resolveClassName(className, LOADER), name, type);
-        if (field == null || !field.trySetAccessible()) {
-            throw refuse(className, name);
-        }
-        return field;
+        return field != null && field.trySetAccessible() ? field : null;
     }
 
-    private static IllegalStateException refuse(String className, String member) {
-        return new IllegalStateException("this version of assent's starter does not support Spring " + SpringVersion.getVersion()
-                + ", which has no accessible " + className + "." + member);
+    public static Field findField(String className, String name, Class<?> type) {
+        Field field = findOptionalField(className, name, type);
+        if (field == null) {
+            throw new IllegalStateException("this version of assent's starter does not support Spring "
+                    + SpringVersion.getVersion() + ", which has no accessible " + className + "." + name);
+        }
+        return field;
     }
 }
