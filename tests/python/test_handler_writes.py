@@ -20,6 +20,7 @@ import sqlalchemy
 import stacks
 import test_responses
 from conftest import register
+from processes import until
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from stacks import Account, DjangoAccount, enter, resolve
@@ -308,6 +309,66 @@ def test_a_repeatable_call_loses_no_update(participant, has_rival, op):
     assert op == "action" or participant.call(respond_inside(200)) == 200
     assert [participant.call(refund, op) for _ in range(1 + has_rival)] == [500] * has_rival + [200]
     assert participant.read_stored() == (90 if op == "action" else 100) + 5 * has_rival
+
+
+@pytest.mark.parametrize("kind", ["flask-session-psycopg", "flask-session-pymysql", "fastapi-session-asyncpg"])
+@pytest.mark.parametrize("rows, rival, verbs", [(1, None, "u"), (1, 0, "usu"), (2, None, "ssu"), (2, 0, "ssu"), (2, 1, "ssu")])
+def test_the_update_of_one_number_is_its_own_check(participant, rows, rival, verbs):
+    """`rival` is the row that another transaction changes, and `verbs` are the initials of the flush's statements."""
+    def note_statement(connection, cursor, sql, *_):
+        initials.append(sql[0].lower())
+
+    async def refund(participant, session, open_block):
+        async with open_block():
+            if participant.driver == "pymysql":  # or the server itself refuses the update
+                session.execute(sqlalchemy.text("set session innodb_snapshot_isolation = off"))
+            loaded = [await resolve(session.get(Account, key)) for key in keys]
+            if rivals:
+                participant.server.run(f"update account set balance = balance + 5 where id = '{rivals.pop()}'")
+            for row in loaded:
+                row.balance -= 10
+            initials.clear()
+        return 200, {}
+
+    participant.begin()
+    keys, initials = [participant.account, f"{participant.account}2"][:rows], []
+    rivals = [] if rival is None else [keys[rival]]
+    participant.server.run(f"insert into account values ('{participant.account}2', 100)")
+    sqlalchemy.event.listen(getattr(participant.engine, "sync_engine", participant.engine), "before_cursor_execute",
+                            note_statement)
+    assert (participant.call(refund), "".join(initials)) == (200 if rival is None else 500, verbs)
+    assert rival is None or participant.call(refund) == 200
+    assert [participant.server.balance(key) for key in keys] == [90 + 5 * (row == rival) for row in range(rows)]
+
+
+class Wallet(stacks.Base):
+    __tablename__ = "wallet"
+    id: orm.Mapped[str] = orm.mapped_column(primary_key=True)
+    balance = orm.mapped_column(sqlalchemy.Numeric(12, 2))
+
+
+@pytest.mark.parametrize("kind", ["flask-session-psycopg"])
+def test_an_update_through_a_trigger_loses_no_change_that_commits_meanwhile(participant):
+    async def refund(participant, session, open_block):
+        async with open_block():
+            session.get(Wallet, participant.account).balance -= 10
+        return 200, {}
+
+    participant.begin()
+    server = participant.server
+    server.run("""create view wallet as select id, balance::numeric(12, 2) from account;
+        create function set_wallet() returns trigger language plpgsql as
+            'begin update account set balance = new.balance where id = old.id; return new; end';
+        create trigger wallet instead of update on wallet for each row execute function set_wallet()""")
+    try:
+        with concurrent.futures.ThreadPoolExecutor() as pool, server.connect() as rival:
+            rival.execute("update account set balance = balance + 5 where id = %s", [participant.account])
+            pool.submit(lambda: (until(lambda: server.run("select 1 from pg_locks where not granted"), "the call waits"),
+                                 rival.commit()))
+            assert [participant.call(refund) for _ in range(2)] == [500, 200]
+    finally:
+        server.run("drop view wallet; drop function set_wallet")
+    assert participant.read_stored() == 95
 
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient", "flask-session-psycopg"])

@@ -97,7 +97,7 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
         local.has_statements = True
         local.database.check_isolation(str(sql))
         if local.overwrites is not None:
-            if local.overwrites.is_reading:
+            if local.overwrites.is_reading and not is_write:
                 return
             local.overwrites.note_statement(sql)
         local.has_called_routine |= calls_routine(sql)

@@ -71,9 +71,11 @@ class Overwrites:
         self._initial: dict[RowKey, Sequence[object] | None] = {}  # of locked rows, without the call's own changes
 
     def note_statement(self, sql: object) -> None:
-        if isinstance(sql, str) and LOCKING_READ.search(text := sql.lower()):
+        if self.is_reading or not isinstance(sql, str):
+            return
+        if LOCKING_READ.search(text := sql.lower()):
             self._locking_reads.update(WORD.findall(text))
-        elif isinstance(sql, str) and text.startswith("select"):
+        elif text.startswith("select"):
             self._earlier_reads.update(set(WORD.findall(text)) - self._locking_reads)
 
     def needs_check(self, key: RowKey, has_identity_map: bool = False) -> bool:
@@ -82,17 +84,22 @@ class Overwrites:
         is_locked = table in self._locking_reads and not (has_identity_map and table in self._earlier_reads)
         return key not in self.held and not is_locked
 
-    def compare(self, connection: object, key: RowKey, loaded: Sequence[object], reader: Reader) -> None:
-        """An update is about to replace the values `loaded`."""
-        stored = self._initial.get(key) or self._read_row(connection, key, reader)
+    def compare(
+        self, connection: object, key: RowKey, loaded: Sequence[object], reader: Reader, updater: Reader | None = None
+    ) -> None:
+        """An update will replace the values `loaded`.  If they are stored, `updater` may make it and return them."""
+        stored = self._initial.get(key) or self._read_row(connection, key, reader, updater)
         if stored is not None and tuple(stored) != tuple(loaded):
             self._report_change(key, reader)
 
-    def _read_row(self, connection: object, key: RowKey, reader: Reader) -> Sequence[object] | None:
+    def _read_row(
+        self, connection: object, key: RowKey, reader: Reader, updater: Reader | None = None
+    ) -> Sequence[object] | None:
         self.held.add(key)
         self.is_reading = True
+        locks = key[0].lower() not in self._views and key[0] not in unlockable
         try:
-            return reader(connection, key[0].lower() not in self._views and key[0] not in unlockable)
+            return (updater and updater(connection, locks)) or reader(connection, locks)
         except Exception as error:
             if read_error_code(error) == UNSUPPORTED:
                 unlockable.add(key[0])  # for the cluster's next attempt

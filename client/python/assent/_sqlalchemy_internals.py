@@ -9,7 +9,7 @@ from typing import Any, TypeVar, cast
 
 import sqlalchemy
 from sqlalchemy import Connection, Engine, Pool, QueuePool, util
-from sqlalchemy.orm import InstanceState, Session, SessionTransaction
+from sqlalchemy.orm import InstanceState, Mapper, Session, SessionTransaction
 
 from ._methods import replace_method
 from ._scope import warn_once
@@ -106,6 +106,14 @@ async def call(is_async: bool, function: Callable[[], T]) -> T:
 
 def autoflush(session: Session) -> None:
     session._autoflush()
+
+
+def is_row_update(mapper: Any, identity: tuple[object, ...], statement: object, parameters: Any) -> bool:
+    """Whether a flush is updating just that row, with the mapper's plain statement."""
+    if statement is not mapper.base_mapper._memoized_values.get(("update", mapper.persist_selectable), mapper):
+        return False
+    rows = parameters if isinstance(parameters, list) else []
+    return [tuple(row.get(column._label) for column in mapper.primary_key) for row in rows] == [identity]
 
 
 def has_autocommit_level(connection: Connection) -> bool:
@@ -259,6 +267,9 @@ def check_methods() -> None:
         raise AttributeError(f"Connection has no {name}")
     if "_connections" not in SessionTransaction.__init__.__code__.co_names:
         raise AttributeError("SessionTransaction has no _connections")
+    if "_memoized_values" not in Mapper._memo.__code__.co_names:
+        raise AttributeError("Mapper has no _memoized_values")
+    inspect.getattr_static(sqlalchemy.Column, "_label")
 
 
 def check_listeners() -> None:

@@ -1,17 +1,23 @@
 """Shows the updates of SQLAlchemy's ORM to `_overwrites`.  This module listens to all mappers when it is imported."""
 
+import dataclasses
+import decimal
 import functools
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
-from sqlalchemy import Connection, Executable, Integer, bindparam, event, inspect, select
+from sqlalchemy import BigInteger, Connection, Integer, Numeric, bindparam, event, inspect, select
 from sqlalchemy.orm import Mapper, PassiveFlag
 from sqlalchemy.orm.attributes import get_history
+from sqlalchemy.sql.expression import RollbackToSavepointClause
 
-from ._local import find_overwrites, is_at_branch
-from ._overwrites import RowKey, is_comparable
+from ._local import find_markers, find_overwrites, is_at_branch
+from ._overwrites import Overwrites, Reader, RowKey, is_comparable
 from ._scope import warn_once
+from ._sqlalchemy_internals import is_row_update
 
+# The values that a database compares as exactly as Python does: the type of their columns, and of their parameters.
+EXACT_TYPES: dict[type, tuple[type, Any]] = {int: (Integer, BigInteger), decimal.Decimal: (Numeric, Numeric)}
 REUSED_VERSION = (
     "an AT branch increments the version of {}.  A rollback restores the old number, so the next writer reuses this "
     "one, and a stale update passes its check: use random versions, or the mode XA"
@@ -23,11 +29,82 @@ def identify_row(mapper: Any, instance: object) -> RowKey:
 
 
 @functools.lru_cache(maxsize=1000)  # building a query takes about as long as running it
-def build_query(mapper: Any, names: tuple[str, ...], locks: bool) -> Executable:
+def build_query(mapper: Any, names: tuple[str, ...], locks: bool) -> Any:
     conditions = [column == bindparam(f"assent_key_{index}") for index, column in enumerate(mapper.primary_key)]
     columns = [mapper.column_attrs[name].columns[0] for name in names]
     query = select(*columns).select_from(mapper.persist_selectable).where(*conditions)
     return query.with_for_update(key_share=True) if locks else query
+
+
+def name_values(kind: str, values: Iterable[object]) -> dict[str, object]:
+    return {f"assent_{kind}_{index}": value for index, value in enumerate(values)}
+
+
+def read_row(
+    mapper: Any, names: tuple[str, ...], identity: tuple[object, ...], connection: Connection, locks: bool
+) -> Sequence[object] | None:
+    is_locked = locks or connection.dialect.name in ("mysql", "mariadb")
+    return connection.execute(build_query(mapper, names, is_locked), name_values("key", identity)).first()
+
+
+@functools.lru_cache(maxsize=1000)
+def build_update(mapper: Any, update: Any, kinds: tuple[tuple[str, type], ...], dialect: str) -> Any:
+    """Restrict the ORM's `update` to a row that still has the loaded values, if the database can compare them."""
+    conditions = []
+    for index, (name, kind) in enumerate(kinds):
+        column = mapper.column_attrs[name].columns[0]
+        column_type, parameter_type = EXACT_TYPES.get(kind, ((), None))
+        if not isinstance(column.type, column_type) or getattr(column, "table", None) is not update.table:
+            return None
+        conditions.append(column == bindparam(f"assent_loaded_{index}", type_=parameter_type))
+    if dialect == "postgresql":  # whose UPDATE does not lock the row of a view with an INSTEAD OF trigger
+        conditions = [build_query(mapper, (kinds[0][0],), True).where(*conditions).correlate(None).exists()]
+    return update.where(*conditions)
+
+
+@dataclasses.dataclass
+class RowCheck:
+    """Compares a row with the values that its update replaces."""
+
+    overwrites: Overwrites
+    connection: Connection
+    mapper: Any
+    identity: tuple[object, ...]
+    key: RowKey
+    loaded: dict[str, object]
+
+    def run(self, updater: Reader | None = None) -> None:
+        self._withdraw()
+        reader = functools.partial(read_row, self.mapper, tuple(self.loaded), self.identity)
+        if find_overwrites(self.connection.connection.driver_connection) is self.overwrites:  # or its block has ended
+            self.overwrites.compare(self.connection, self.key, list(self.loaded.values()), reader, updater)
+
+    def defer(self) -> None:
+        """Until the connection's next statement.  If that is the row's update, it can include the comparison."""
+        vars(self.connection)["execute"] = self
+
+    def _withdraw(self) -> None:
+        if vars(self.connection).get("execute") is self:
+            del vars(self.connection)["execute"]
+
+    def __call__(self, statement: Any, parameters: Any = None, **options: Any) -> Any:
+        result = None
+
+        def update_row(connection: Connection, locks: bool) -> Sequence[object] | None:
+            nonlocal result
+            kinds: Any = tuple((name, type(value)) for name, value in self.loaded.items())
+            if not locks or (update := build_update(self.mapper, statement, kinds, connection.dialect.name)) is None:
+                return None
+            values = name_values("key", self.identity) | name_values("loaded", self.loaded.values())
+            attempt = connection.execute(update, parameters[0] | values, **options)
+            result = attempt if attempt.rowcount else None
+            return list(self.loaded.values()) if attempt.rowcount else None
+
+        if isinstance(statement, RollbackToSavepointClause):  # the flush has failed
+            self._withdraw()
+        else:
+            self.run(update_row if is_row_update(self.mapper, self.identity, statement, parameters) else None)
+        return self.connection.execute(statement, parameters, **options) if result is None else result
 
 
 @event.listens_for(Mapper, "after_insert")
@@ -56,11 +133,12 @@ def check_update(mapper: Any, connection: Connection, instance: object) -> None:
         and (history := get_history(instance, name, PassiveFlag.PASSIVE_NO_INITIALIZE)).deleted
         and all(map(is_comparable, (*history.deleted, *history.added)))
     }
-    values = {f"assent_key_{index}": value for index, value in enumerate(state.identity)}
-
-    def read_row(connection: Connection, locks: bool) -> Sequence[object] | None:
-        is_locked = locks or connection.dialect.name in ("mysql", "mariadb")
-        return connection.execute(build_query(mapper, tuple(loaded), is_locked), values).first()
-
-    if loaded:
-        overwrites.compare(connection, key, list(loaded.values()), read_row)
+    if not loaded:
+        return
+    check = RowCheck(overwrites, connection, mapper, state.identity, key, loaded)
+    if isinstance(earlier := vars(connection).get("execute"), RowCheck):
+        earlier.run()
+    if "execute" in vars(connection) or find_markers(driver) is not None:  # they would misread its text
+        check.run()
+    else:
+        check.defer()
