@@ -26,6 +26,8 @@ import pydantic
 import pytest
 import sqlalchemy
 import stacks
+import starlette.applications
+import uvicorn
 from django.utils.datastructures import MultiValueDict
 from processes import until
 from requests.structures import CaseInsensitiveDict
@@ -107,6 +109,27 @@ def test_a_service_does_not_start_without_its_url(url, monkeypatch):
     with pytest.raises(ValueError, match="ASSENT_SERVICE_URL"):
         asyncio.run(middleware({"type": "lifespan"}, lambda: asyncio.sleep(0), send))
     assert sent[0]["type"] == "lifespan.startup.failed"
+
+
+@pytest.mark.parametrize("kind", [fastapi.FastAPI, starlette.applications.Starlette])
+@pytest.mark.parametrize("settings, message", [
+    ({"key": "short"}, "ASSENT_PROPAGATION_KEY"), ({"strict": "every"}, "strict"), ({"required": "/credit"}, "required paths"),
+    ({"unseen_writes": True}, "unseen writes"), ({"engines": None}, "needs engines"), ({"engine": ENGINE}, "unexpected keyword"),
+    ({"engines": ENGINE}, "engines must map"), ({"engines": {"bank": orm.sessionmaker(ENGINE)}}, "engines must map"),
+    ({"client": "127.0.0.1:1"}, "client must be"), ({"steps": [undo]}, "steps must be"), ({}, None)])
+def test_a_service_does_not_start_with_a_wrong_setting(kind, settings, message, caplog):
+    async def start():
+        config = uvicorn.Config(app, log_config=None)
+        config.load()
+        await (lifespan := config.lifespan_class(config)).startup()
+        await lifespan.shutdown()
+        return lifespan.startup_failed
+
+    valid = {"engines": {"bank": ENGINE}, "key": KEY, "client": assent.Client("127.0.0.1:1")}
+    (app := kind()).add_middleware(assent.fastapi.JoinMiddleware, **valid | settings)
+    caplog.set_level("ERROR", "uvicorn.error")
+    assert asyncio.run(start()) == bool(message)
+    assert not message or message in caplog.text
 
 
 def test_a_step_must_be_known_when_the_service_starts(monkeypatch):

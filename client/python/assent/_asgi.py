@@ -3,10 +3,12 @@
 import contextlib
 import functools
 import sys
+import traceback
 from collections.abc import Coroutine, Mapping, Sequence
 from typing import Any
 
 import anyio
+from starlette.applications import Starlette
 from starlette.datastructures import Headers, MutableHeaders
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Router
@@ -37,6 +39,14 @@ def read_request(scope: Scope, body: bytes) -> Request:
     return Request(scope["method"], read_asgi_target(scope), Headers(scope=scope), body, prefix=prefix)
 
 
+def read_engines(engines: Any) -> dict[str, Any]:
+    with contextlib.suppress(TypeError, ValueError):
+        copied = dict(engines or {})
+        if all(hasattr(engine, "dialect") and hasattr(engine, "connect") for engine in copied.values()):
+            return copied
+    raise TypeError('engines must map the names of registered databases to engines, as in {"bank": engine}')
+
+
 class RecordingHandlers(dict[Any, Any]):
     """Starlette searches its exception handlers for each exception that leaves a route, below all middleware."""
 
@@ -63,7 +73,31 @@ async def route_request(router: Router, scope: Scope, receive: Receive, send: Se
         raise
 
 
+async def fail_startup(receive: Receive, send: Send, error: Exception) -> None:
+    """A server would take the exception alone for the lack of a lifespan, and start."""
+    await receive()
+    await send({"type": "lifespan.startup.failed", "message": f"assent: {error}"})
+
+
+call_application = Starlette.__call__
+
+
+@functools.wraps(call_application)
+async def start_application(app: Starlette, scope: Scope, receive: Receive, send: Send) -> None:
+    """Starlette constructs its middleware at its first call."""
+    try:
+        await call_application(app, scope, receive, send)
+    except Exception as error:
+        if scope["type"] == "lifespan" and app.middleware_stack is None:
+            added: list[Any] = app.user_middleware
+            codes = [frame.f_code for frame, _ in traceback.walk_tb(error.__traceback__)]
+            if JoinMiddleware.__init__.__code__ in codes or any(one.cls is JoinMiddleware for one in added):
+                await fail_startup(receive, send, error)
+        raise
+
+
 Router.__call__ = route_request  # type: ignore[method-assign,assignment]
+Starlette.__call__ = start_application  # type: ignore[method-assign,assignment]
 
 
 async def serve_alone(app: ASGIApp, scope: Scope, receive: Receive, send: Send, refuses_all: bool = False) -> None:
@@ -127,6 +161,11 @@ class JoinMiddleware:
         self._app = app
         if engines is None and steps is None:
             raise TypeError("JoinMiddleware needs engines, steps or both")
+        if steps is not None and not isinstance(steps, Steps):
+            raise TypeError(f"steps must be an assent.Steps, not {type(steps).__name__}")
+        if client and not hasattr(client, "_transport"):
+            raise TypeError(f"client must be an assent.Client or AsyncClient, not {type(client).__name__}")
+        self._engines = engines = read_engines(engines)
         self._steps = steps
         self._failure: Exception | None = None
         try:
@@ -134,8 +173,7 @@ class JoinMiddleware:
         except (TypeError, ValueError) as error:
             if steps is None:
                 raise
-            self._failure = error  # a server would take an exception here for the lack of a lifespan, and start
-        self._engines = engines = dict(engines or {})
+            self._failure = error  # a process that only imports the application may lack these settings
         self._limiter: anyio.CapacityLimiter | None = None
         self._admission: contextlib.AbstractAsyncContextManager[object] = contextlib.nullcontext()
         if steps is not None and engines:  # a request keeps one connection, and its step may need one of the same pool
@@ -154,8 +192,7 @@ class JoinMiddleware:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if self._failure is not None:
             if scope["type"] == "lifespan":
-                await receive()
-                await send({"type": "lifespan.startup.failed", "message": f"assent: {self._failure}"})
+                await fail_startup(receive, send, self._failure)
             raise self._failure
         if scope["type"] != "http":
             await self._app(scope, receive, send)
