@@ -31,7 +31,7 @@ from test_stacks import admin, mysql_resource  # noqa: F401
 
 import assent
 import assent.fastapi
-from assent import _scope, _unseen_writes
+from assent import _scope, _sql_text, _unseen_writes
 
 caller, client = test_joined_requests.caller, test_joined_requests.client
 no_atomic_requests, service = test_joined_requests.no_atomic_requests, test_joined_requests.service
@@ -382,7 +382,7 @@ def test_an_update_of_a_row_that_was_read_during_another_transactions_change(cal
         with contextlib.suppress(assent.Error), caller.client.transaction(wait=90):  # MariaDB may refuse the update
             caller.credit()
 
-    _unseen_writes.reported_tables.clear()
+    _unseen_writes.races.clear()
     until(lambda: not service.server.list_prepared(), "no branch is prepared")
     with expect_report("", "has read without a lock", caplog):
         order()
@@ -414,7 +414,7 @@ def test_an_insert_that_follows_a_check_during_another_transactions_insert(calle
 
     service.server.run(f"insert into account values ('{caller.account}0', 0), ('{caller.account}1', 0)")
     service.then, locked = redeem, itertools.cycle([f"{caller.account}0", f"{caller.account}1"])
-    _unseen_writes.reported_inserts.clear()
+    _unseen_writes.races.clear()
     until(lambda: not service.server.list_prepared(), "no branch is prepared")
     with expect_report("", "rely on a unique key", caplog):
         order()
@@ -446,7 +446,7 @@ def test_a_debit_that_follows_a_check_during_another_transactions_change(caller,
 
     service.server.run(f"insert into account values ('{caller.account}0', 9), ('{caller.account}1', 9)")
     service.then, accounts = withdraw, itertools.cycle([f"{caller.account}0", f"{caller.account}1"])
-    _unseen_writes.debited_tables.clear()
+    _unseen_writes.races.clear()
     until(lambda: not service.server.list_prepared(), "no branch is prepared")
     with expect_report("", "subtracts from", caplog):
         order()
@@ -456,6 +456,12 @@ def test_a_debit_that_follows_a_check_during_another_transactions_change(caller,
         caller.http.post("/hook")
         with assent.outside(), concurrent.futures.ThreadPoolExecutor(1) as pool:
             pool.submit(order).result()
+
+
+@pytest.mark.parametrize("sql, changes", [("update a set somewhere = 1, n = n - 1 where(id = 1)", "somewhere = 1, n = n - 1 "),
+                                          ("update a set where_to = 1, n = n - 1", "where_to = 1, n = n - 1")])
+def test_a_column_is_not_taken_for_the_condition(sql, changes):
+    assert _sql_text.split_condition(sql)[0] == f"update a set {changes}"
 
 
 @for_services("fastapi-psycopg", "django-wsgi")

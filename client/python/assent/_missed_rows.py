@@ -10,7 +10,7 @@ from ._database import list_classes
 from ._foreign import query, read_error_code
 from ._mysql import ABORTING_ERRORS, DUPLICATE_ERRORS, FAILED_IN_BULK, MAY_INSERT_IN_BULK
 from ._scope import warn_once
-from ._sql_text import INCREMENT, WRITE, read_start
+from ._sql_text import INCREMENT, WRITE, read_start, split_condition
 
 CONNECTIONS_MAX = 1000
 COMMITTING = re.compile(  # on MySQL
@@ -56,7 +56,7 @@ class MissedRows:
     def _counts(self, sql: str) -> bool:
         if self._counts_all:
             return "= null" not in sql  # as Django does for the references to a deleted row
-        return INCREMENT.search(sql.partition("where")[0]) is not None
+        return INCREMENT.search(split_condition(sql)[0]) is not None
 
     def list_tables(self) -> list[str]:
         return sorted(self._unmatched | self._failed)

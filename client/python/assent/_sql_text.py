@@ -42,6 +42,12 @@ def strip_values(sql: str) -> str:
     return EMPTY_ROWS.sub(" ", VALUE.sub(lambda found: found[1] or " ", sql))
 
 
+def split_condition(text: str) -> tuple[str, str]:
+    """Before the first `where` of a statement in lower case."""
+    start = next((found.start() for found in WORD.finditer(text) if found[0] == "where"), len(text))
+    return text[:start], text[start:]
+
+
 def has_writing_clause(sql: object) -> bool:
     return isinstance(sql, str) and WRITING_CLAUSE.match(sql) is not None
 

@@ -19,7 +19,18 @@ from ._database import Database
 from ._foreign import query, read_error_code
 from ._savepoints import FAILED_TRANSACTION, find_scope
 from ._scope import Block, Scope, current, enter_scope, warn_once, warn_or_refuse
-from ._sql_text import INCREMENT, LOCKING_READ, NAME, UNLOCK, WORD, WRITE, calls_routine, read_start, strip_values
+from ._sql_text import (
+    INCREMENT,
+    LOCKING_READ,
+    NAME,
+    UNLOCK,
+    WORD,
+    WRITE,
+    calls_routine,
+    read_start,
+    split_condition,
+    strip_values,
+)
 
 if TYPE_CHECKING:
     from ._local import Local
@@ -127,15 +138,9 @@ expiries: dict[str, float] = {}  # by resource, of both
 views: dict[str, tuple[float, set[str]]] = {}  # by database: their names, after the time at which those expire
 trigger_checks: dict[str, float] = {}  # by database: until when it counts as having no deferred trigger that writes
 outside_tables: set[str] = set()  # those into which blocks have inserted in `outside()`
-# With their resources, the tables whose rows joined requests have read without a lock and then overwritten.
-overwritten_tables: set[tuple[str, str]] = set()
-# The same for those into which they have then inserted, with the latest such request.
-extended_tables: dict[tuple[str, str], weakref.ref[Block]] = {}
-# The same for those from which they have then subtracted, with whether that may still cause a warning.
-debited_tables: dict[tuple[str, str], bool] = {}
-# Those of each kind that have caused their warning, and so need no further query.
-reported_tables: set[tuple[str, str]] = set()
-reported_inserts: set[tuple[str, str]] = set()
+# By resource, table and warning, the changes that joined requests have made after a read without a lock.  Each has the
+# latest such request, or None once it has caused its warning and so needs no further query.
+races: dict[tuple[str, str, str], weakref.ref[Block] | None] = {}
 
 
 def check_policy(policy: object) -> Policy:
@@ -338,15 +343,10 @@ class TableUsage:
         if self._tables.policy == "allow" or read_start(sql, 6) != "select":
             return
         text = sql.lower()
-        watched = overwritten_tables - (reported_tables if self._tables.policy == "warn" else set())
-        watched |= {key for key, may_warn in debited_tables.copy().items() if may_warn}
-        for resource, table in watched | (set(extended_tables) - reported_inserts):
-            if (
-                resource != self.names[0]
-                or table in self._is_contended
-                or table not in text
-                or LOCKING_READ.search(text)
-            ):
+        for (resource, table, warning), latest in races.copy().items():
+            is_watched = latest is not None or (warning == OVERWRITE and self._tables.policy == "refuse")
+            is_first_read = resource == self.names[0] and table in text and table not in self._is_contended
+            if not is_watched or not is_first_read or LOCKING_READ.search(text):
                 continue
             self._is_contended[table] = False
             if database.HAS_SETTINGS:
@@ -367,7 +367,8 @@ class TableUsage:
         written = {table for table in named if not table.startswith("assent_")}
         if not written and ("assent_" in text or "pg_catalog." in text):
             return
-        if tables._block.is_joined and tables._block.step is None and tables.policy != "allow":
+        is_request = tables._block.is_joined and tables._block.step is None
+        if is_request and tables.policy != "allow":
             self._follow_checks(text)
         if self.locks is not None:
             self.locks.observe(text, written)
@@ -385,40 +386,40 @@ class TableUsage:
             self._reads.append(text)
         target = WRITE.match(text) if text.startswith("update") and not INCREMENT.search(text) else None
         overwritten = target[1] if target is not None and self._reads and self._has_read(target[1]) else None
-        if overwritten and tables._block.is_joined and tables._block.step is None:
-            overwritten_tables.add((resource, overwritten))
-            if self._is_contended.get(overwritten):
-                reported_tables.add((resource, overwritten))
-                tables.report(OVERWRITE.format(overwritten, resource))
+        if overwritten and is_request and self._record_race(overwritten, OVERWRITE):
+            tables.report(OVERWRITE.format(overwritten, resource))
         if tables._unseen or self._stale:
             self._check(INSERT.sub(" ", text), target and target[1])
-        if tables._block.is_joined and tables._block.step is None and "lock" in text and UNLOCK.search(text):
+        if is_request and "lock" in text and UNLOCK.search(text):
             tables.report(UNLOCKED)
+
+    def _record_race(self, table: str, warning: str, is_contended: bool = False) -> bool:
+        """Return whether another transaction was changing the table when this request read it."""
+        key = self.names[0], table, warning
+        is_contended |= self._is_contended.get(table, False)
+        races[key] = None if is_contended or races.get(key, True) is None else weakref.ref(self._tables._block)
+        return is_contended
 
     def _follow_checks(self, text: str) -> None:
         """A request may look for a row before it inserts one, or check a balance before it subtracts from it.
 
         Its own lock or write may be what protects that.
         """
-        resource, block = self.names[0], self._tables._block
+        resource = self.names[0]
         if text.startswith("select") and self.locks and not (self.locks.has_locked or self.locks.has_written):
             for word in () if LOCK.search(text) else WORD.findall(text):
-                other = reference() if (reference := extended_tables.get((resource, word))) else None
+                other = reference() if (reference := races.get((resource, word, CHECKED_INSERT))) else None
                 self._checks.setdefault(word, other is not None and other in other.open_blocks)
         elif (found := INSERT.match(text)) and (table := found[1]) in self._checks:
-            extended_tables[resource, table] = weakref.ref(block)
-            if self._checks[table] or self._is_contended.get(table):
+            if self._record_race(table, CHECKED_INSERT, self._checks[table]):
                 warn_once(CHECKED_INSERT.format(table, resource) + DECLARATION)
-                reported_inserts.add((resource, table))
         elif (found := WRITE.match(text)) and (table := found[1]) in self._checks and self._is_checked_debit(text):
-            is_contended = self._is_contended.get(table, False)
-            debited_tables[resource, table] = debited_tables.get((resource, table), True) and not is_contended
-            if is_contended:
+            if self._record_race(table, CHECKED_DEBIT):
                 warn_once(CHECKED_DEBIT.format(table, resource) + DECLARATION)
 
     def _is_checked_debit(self, text: str) -> bool:
         """Whether the statement subtracts from a column that was read, and has no condition on it."""
-        changes, _, condition = text.partition("where")
+        changes, condition = split_condition(text)
         if self.locks is None or self.locks.has_locked:
             return False
         return any(
