@@ -1,4 +1,5 @@
 """Programs with SQLAlchemy's connections leave the same rows in a joined request as in an ordinary one."""
+import asyncio
 import contextlib
 import secrets
 
@@ -136,3 +137,25 @@ def test_listeners_of_sessions_and_of_one_connection(caller, service, caplog, is
     finally:
         sa.event.remove(orm.Session, "after_commit", listener)
     assert not commits
+
+
+@for_services("fastapi-asyncpg", "fastapi-psycopg_async", "fastapi-aiomysql")
+@pytest.mark.parametrize("way", ["connection", "session"])
+@pytest.mark.parametrize("goes_on", [False, True])
+def test_the_failure_after_a_cancelled_query_names_its_cause(caller, service, way, goes_on):
+    def expire(connection, cursor, sql, *_):
+        if "sleep" in sql:
+            timeouts[0].reschedule(asyncio.get_running_loop().time() + 0.05)
+
+    async def query(_):
+        sleep = "pg_sleep(2)" if service.server.name == "postgresql" else "sleep(2)"
+        for value in [sleep] + ["1"] * goes_on:
+            with contextlib.suppress(TimeoutError):
+                handle = service.engine.connect() if way == "connection" else AsyncSession(service.engine)
+                async with asyncio.timeout(None) as timeout, handle:
+                    timeouts.append(timeout)
+                    await handle.execute(sa.text(f"select {value}"))
+
+    service.then, timeouts = query, []
+    sa.event.listen(service.engine.sync_engine, "before_cursor_execute", expire)
+    caller.check_refusal("a cancellation or timeout has interrupted a statement")

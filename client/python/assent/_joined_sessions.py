@@ -44,6 +44,11 @@ OVERLAP = (
     "only read in the first, and do not use it until the second has ended"
 )
 ISOLATION = "the transaction of a joined request has begun before its handler: set the isolation level on the engine"
+CANCELLED = (
+    "a cancellation or timeout has interrupted a statement of a joined request, so SQLAlchemy has closed the "
+    "connection with all of the request's work: use the database's statement timeout, or run that query in "
+    "assent.outside()"
+)
 END = "_assent_end"  # of a SessionTransaction
 RESUMES = "assent.resumes"  # in Session.info: it was the library that ended its last transaction
 STILL_RUNNING = "a task is still running a statement at the end of a joined request: await the task"
@@ -285,10 +290,13 @@ def forget_statement(connection: Connection | None, *details: object) -> None:
 
 
 @event.listens_for(Engine, "handle_error")
-def explain_lock_timeout(context: ExceptionContext) -> None:
-    """The application may handle the error.  It only explains an unsuccessful response."""
+def explain_error(context: ExceptionContext) -> None:
+    """The application may handle a lock timeout, which therefore only explains an unsuccessful response."""
     forget_statement(context.connection)
     binding = find_binding()
+    is_cancelled = context.is_disconnect and isinstance(context.original_exception, asyncio.CancelledError)
+    if binding and is_cancelled and context.connection in binding.locals:
+        binding.tx._fail(CANCELLED)
     if binding and binding.blocks_loop and read_error_code(context.original_exception) in LOCK_TIMEOUTS:
         binding.tx._scope.explain(BLOCKED_LOOP)
 

@@ -302,6 +302,8 @@ class BaseTransaction:
 
     async def _flush(self, is_nested: bool) -> None:
         self._check_escape(is_flushed=False)  # or the flush itself would commit
+        if self._scope.failure and any(member.local.database.is_closed() for member in self._members):
+            self._check_failures()  # the driver's error would hide the cause
         for member in self._members:
             if member.local.is_working:
                 try:
