@@ -1,5 +1,6 @@
 """Work that takes effect later or earlier than the application expects: nested commits, hooks, triggers and settings."""
 import asyncio
+import concurrent.futures
 import contextlib
 import secrets
 import subprocess
@@ -303,3 +304,18 @@ def test_a_guard_table_that_hides_another_is_logged(postgresql, caplog):
             with expect_report(report, f"hides that of the schema {old}", caplog):
                 UNSIGNED.create_table(connection)
         execute(connection, f"drop schema {old}, {new} cascade")
+
+
+def test_uvicorn_waits_for_the_hooks_of_joined_requests(client, resources, caplog):
+    caplog.set_level("INFO", "assent")
+    service, events = test_propagation.Service("django-asgi", client, *resources), []
+    service.then = lambda alias: django.db.transaction.on_commit(lambda: events.append("hook"), alias)
+    with concurrent.futures.ThreadPoolExecutor(1) as pool, contextlib.ExitStack() as serving:
+        url = serving.enter_context(service.serve_django("asgi"))
+        with test_propagation.create_http(url) as http, client.transaction(wait=90):
+            assert http.post("/hook").status_code == 200
+            stopped = pool.submit(lambda: (serving.close(), events.append("end")))
+            until(lambda: stopped.done() or "waits for the hooks" in caplog.text, "the server shuts down")
+        stopped.result()
+    until(lambda: len(events) == 2, "the hook has run")
+    assert events == ["hook", "end"]

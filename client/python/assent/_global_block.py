@@ -1,9 +1,7 @@
 """The `with` statement of a transaction, from its begin to its hooks."""
 
 import contextlib
-import contextvars
 import sys
-import threading
 import time
 from collections.abc import AsyncIterator, Mapping
 from typing import Any, TypeVar
@@ -13,6 +11,7 @@ from ._database import NO_COMMIT
 from ._enclosing import check_enclosing_transactions, check_inner_block
 from ._error_responses import RAISED_SUCCESS, find_outcome, read_status
 from ._errors import Error, OutcomeUnknown
+from ._hook_threads import start_hooks
 from ._late_tasks import WORKER, get_caller, is_worker
 from ._requests import COMMITTED
 from ._scope import SERVICES, background, check_strict, current, log, warn_once
@@ -100,9 +99,7 @@ async def run_global(
             finally:
                 await tx._release()
         if tx._late_hooks:
-            threading.Thread(
-                target=contextvars.copy_context().run, args=[tx._run_late_hooks], name="assent-hooks", daemon=False
-            ).start()
+            start_hooks(tx._run_late_hooks)
         if not (may_confirm := tx._may_block_callbacks()):
             tx.state = await await_end(transport, tx.state, max(deadline, time.monotonic() + tx._min_wait))
         if tx._has_children and tx._has_nested:

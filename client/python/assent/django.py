@@ -27,6 +27,7 @@ from ._django_caches import watch_caches
 from ._django_hooks import replace_method
 from ._handler import FinalResponse, Handler, wrap_view
 from ._handler_scope import HandlerScope, get_handler_scope, watch_asgi_call, watch_call, watch_wsgi_call
+from ._hook_threads import watch_shutdown
 from ._joined import JoinedRequest, Stack, record_exception
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths, read_keys
 from ._scope import Scope, Surroundings, background, check_strict, current, enter_scope, install_hooks
@@ -273,6 +274,7 @@ class JoinMiddleware:
         sizes = [size for alias in aliases.values() if self._steps is not None and (size := _count_pooled(alias))]
         self._admission = threading.Semaphore(max(1, min(sizes) - 1)) if sizes else None
         watch_caches()
+        watch_shutdown()
         try:
             self._unseen_writes = check_policy(getattr(settings, "ASSENT_UNSEEN_WRITES", "warn"))
         except ValueError as error:
@@ -302,6 +304,7 @@ class JoinMiddleware:
     def _serve(self, request: HttpRequest) -> Any:
         is_required = self._required.match(request.path_info, request.META.get("SCRIPT_NAME", ""))
         if TRANSACTION_HEADER in request.headers:
+            watch_shutdown()  # the program may have imported uvicorn after it built the application
             is_admitted = self._admission is not None and self._admission.acquire(timeout=ADMISSION_SECONDS)
             try:
                 return self._serve_joined(request, is_required)
