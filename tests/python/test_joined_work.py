@@ -48,6 +48,7 @@ def test_a_table_that_an_earlier_request_has_changed(caller, service, settings, 
                 run_sql(statement)
 
     service.server.run("create table if not exists entry (account_id varchar(64))")
+    monkeypatch.setattr(_unseen_writes, "WORDS_MAX", 0)  # a lookup would replace the table's `is_indirect`
     service.then, insert = execute, "insert into entry values ('account')"
     for first, second, settings.policy, is_indirect, report in [
             (insert, "select count(*) from entry", "warn", False, "logged"),
@@ -462,6 +463,29 @@ def test_a_debit_that_follows_a_check_during_another_transactions_change(caller,
                                           ("update a set where_to = 1, n = n - 1", "where_to = 1, n = n - 1")])
 def test_a_column_is_not_taken_for_the_condition(sql, changes):
     assert _sql_text.split_condition(sql)[0] == f"update a set {changes}"
+
+
+@for_services("fastapi-psycopg", "fastapi-asyncpg", "django-wsgi")
+@pytest.mark.parametrize("written, read", [("memo", "new_memos"), ("new_memos", "memo")])
+def test_a_view_that_is_newer_than_the_last_lookup(caller, service, monkeypatch, caplog, written, read):
+    def order(*statements):
+        with caller.client.transaction(wait=90):
+            for statement in statements:
+                run_locally(service, [statement])
+                assert caller.http.post("/hook").status_code == 200
+
+    service.server.run("drop view if exists new_memos")
+    service.server.run("create table if not exists memo (id int)")
+    for name in "table_hashes", "is_indirect", "known_words":
+        monkeypatch.setattr(_unseen_writes, name, {})
+    order("insert into memo values (1)", "select count(*) from memo")
+    service.server.run("create view new_memos as select * from memo")
+    _unseen_writes.is_indirect[service.server.name] = False  # other tests may have left such objects
+    try:
+        with expect_report("logged", "do both in one request", caplog):
+            order(f"insert into {written} values (1)", f"select count(*) from {read}")
+    finally:
+        service.server.run("drop view new_memos")
 
 
 @for_services("fastapi-psycopg", "django-wsgi")

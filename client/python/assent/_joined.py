@@ -7,6 +7,7 @@ The caller has chosen the xid, so the cluster refuses a repeated request, and on
 """
 
 import contextlib
+import functools
 import re
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
@@ -136,6 +137,8 @@ class JoinedRequest:
                     await stack.enter_async_context(watch.start())
                 for _, resource, local in tx._members:
                     await tx._tables.inspect(local, resource, self._request.method not in SAFE_METHODS)
+                    assert local.markers is not None
+                    local.markers.preceding.append(functools.partial(tx._tables.inspect_names, local, resource))
                     if self._unseen_writes != "allow":
                         local.watch_overwrites(Overwrites(await list_views(local), LOST_IN_REQUEST))
                 tx._tables.policy = self._unseen_writes

@@ -46,7 +46,7 @@ DATA_STATEMENT = re.compile(r"\b(?:select|insert|replace|merge|update|delete|cal
 NOTIFY = re.compile(r"(?:^|;)\s*notify\s|\bpg_notify\s*\(")
 PREFIX_CHARACTERS = 4000  # only values follow
 INDIRECT_OBJECTS = """
-    select 1 from (select table_schema as s, table_name as n from information_schema.views
+    select 1 as assent_found from (select table_schema as s, table_name as n from information_schema.views
         union all select routine_schema, routine_name from information_schema.routines
         union all select trigger_schema, trigger_name from information_schema.triggers
         union all select constraint_schema, constraint_name from information_schema.referential_constraints
@@ -70,6 +70,7 @@ DEFERRED_WRITES = """
     where tginitdeferred and not tgisinternal and left(tgname, 6) <> 'assent' and prosrc ~* ?
 """
 READS_MAX = 100
+WORDS_MAX = 5000
 CATALOG_SECONDS = 60
 # Their listeners choose no tenant.
 LIBRARIES = "assent", "sqlalchemy", "django", "opentelemetry", "ddtrace", "sentry_sdk"
@@ -135,6 +136,8 @@ is_indirect: dict[str, bool] = {}
 # By resource: the checksums of its tables, since a caller may not say in which databases it has written.
 table_hashes: dict[str, set[str]] = {}
 expiries: dict[str, float] = {}  # by resource, of both
+# By resource: the words that have caused a search for such objects, since each might have been the name of a new one.
+known_words: dict[str, set[str]] = {}
 views: dict[str, tuple[float, set[str]]] = {}  # by database: their names, after the time at which those expire
 trigger_checks: dict[str, float] = {}  # by database: until when it counts as having no deferred trigger that writes
 outside_tables: set[str] = set()  # those into which blocks have inserted in `outside()`
@@ -197,6 +200,11 @@ async def read_catalog(local: "Local", sql: str, value: str) -> Sequence[Sequenc
             await local.run_aside(read)
             return rows
     return await database.fetch(sql, value)
+
+
+async def has_indirect_objects(local: "Local") -> bool:
+    sql = INDIRECT_OBJECTS.format("current_schema()" if local.database.HAS_SETTINGS else "database()")
+    return bool(await read_catalog(local, sql, "assent"))
 
 
 async def list_views(local: "Local") -> set[str]:
@@ -266,7 +274,7 @@ class Tables:
 
     async def inspect(self, local: "Local", resource: str, may_write: bool) -> None:
         """Call it before the handler of a request."""
-        database, now = local.database, time.monotonic()
+        now = time.monotonic()
         if is_stale := now > expiries.setdefault(resource, now + CATALOG_SECONDS):
             expiries[resource] = now + CATALOG_SECONDS
         if is_stale or resource not in table_hashes:
@@ -274,10 +282,25 @@ class Tables:
             for name in resource, local.name_database():
                 table_hashes[name] = {hash_table(name, row[0]) for row in rows}
         if is_stale or resource not in is_indirect:
-            sql = INDIRECT_OBJECTS.format("current_schema()" if database.HAS_SETTINGS else "database()")
-            is_indirect[resource] = bool(await read_catalog(local, sql, "assent"))
+            is_indirect[resource] = await has_indirect_objects(local)
         if is_indirect[resource] and may_write:
             self._indirect.add(resource)
+
+    async def inspect_names(self, local: "Local", resource: str, sql: str) -> None:
+        """Before a statement of a request.  It may name a view or routine that is newer than `inspect()` knows."""
+        if self.policy == "allow" or is_indirect.get(resource, True):
+            return
+        target, known = WRITE.match(read_start(sql)), known_words.setdefault(resource, set())
+        names = {target[1]} if target else set()
+        if has_writes(self._unseen, resource) and DATA_STATEMENT.search(text := strip_values(sql).lower()):
+            names.update(WORD.findall(text))
+        if names <= known or len(known) >= WORDS_MAX or "assent_" in sql:
+            return
+        known |= names
+        tables = table_hashes.get(resource, ())
+        if any(hash_table(resource, name) not in tables for name in names) and await has_indirect_objects(local):
+            is_indirect[resource] = True
+            self._indirect.update([resource] if target else ())
 
     async def inspect_step(self, local: "Local") -> None:
         if self._unseen and local.database.KINDS:
@@ -413,8 +436,9 @@ class TableUsage:
         elif (found := INSERT.match(text)) and (table := found[1]) in self._checks:
             if self._record_race(table, CHECKED_INSERT, self._checks[table]):
                 warn_once(CHECKED_INSERT.format(table, resource) + DECLARATION)
-        elif (found := WRITE.match(text)) and (table := found[1]) in self._checks and self._is_checked_debit(text):
-            if self._record_race(table, CHECKED_DEBIT):
+        elif (found := WRITE.match(text)) and (table := found[1]) in self._checks:
+            is_debit = self._is_checked_debit(text)
+            if is_debit and self._record_race(table, CHECKED_DEBIT):
                 warn_once(CHECKED_DEBIT.format(table, resource) + DECLARATION)
 
     def _is_checked_debit(self, text: str) -> bool:
