@@ -10,7 +10,7 @@
 #define SCHEMA_DEFAULT  "assent_archive"
 #define KEEP_MS_DEFAULT 60000u
 
-/* The resource and schema of the archive that was disabled last are kept, because its values still need their keys. */
+/* The location of the archive that was disabled last is kept, because its values still need their keys. */
 #define LEVEL_FORMER_ARCHIVE 24
 #define FORMER_KEY           "archive_former"
 #define LOCATION_BYTES_MAX   (RESOURCE_NAME_BYTES_MAX + ARCHIVE_SCHEMA_BYTES_MAX + 16)
