@@ -283,6 +283,16 @@ def test_a_value_that_would_change_is_refused(value, kind):
         _values.store(value, [kind])
 
 
+def test_the_default_of_a_model_may_be_an_equal_number():
+    class Item(pydantic.BaseModel):
+        discount: float = 0
+        price: Decimal = Decimal(1)
+
+    assert _values.load(_values.store(Item(), [Item]), Item) == Item()
+    with pytest.raises(_values.Mismatch, match=r"types \(discount\)"):
+        _values.store(Item.model_construct(discount=2**53 + 1), [Item])
+
+
 def test_values_come_back_from_the_cluster_unchanged(assent_node, assent_client, tmp_path):
     """The database has no table of guard rows yet, and the service is published below a prefix."""
     app, outer, seen = fastapi.FastAPI(), fastapi.FastAPI(), []

@@ -290,8 +290,8 @@ def bind_variables(kind: Any, bound: dict[Any, Any]) -> Any:
 
 def is_same(given: Any, loaded: Any) -> bool:
     """Equality that includes the types."""
-    if type(given) is int and type(loaded) is Decimal:
-        return given == loaded
+    if type(given) is int and type(loaded) in (Decimal, float):  # as for the default 0 of a model's field
+        return bool(given == loaded)
     if type(loaded) in (str, list, tuple) and isinstance(given, type(loaded)) and type(given).__eq__ not in EQUALITIES:
         warn_once(f"a step's callback gets a {type(given).__name__} as a plain {type(loaded).__name__}, without its ==")
     if isinstance(given, str) and type(loaded) is str and not isinstance(given, enum.Enum):
@@ -347,6 +347,9 @@ def store(value: Any, kinds: collections.abc.Iterable[Any]) -> Any:
             if any(not isinstance(key, str) for mapping in mappings for key in mapping):
                 remedy += ", with the type of its keys, as in dict[int, str], because JSON has only strings as keys"
             if given == found and hasattr(value, "model_dump_json"):
-                remedy = "check its validators, its excluded and private fields, and the zones of its times"
+                fields = type(value).model_fields
+                names = [one for one in fields if not is_same(getattr(value, one, None), getattr(loaded, one, None))]
+                change += f" ({', '.join(names)})" if names else ""
+                remedy = "check its defaults, validators, excluded and private fields, and the zones of its times"
             raise Mismatch(f"this {given} would come back {change}: {remedy}")
     return data
