@@ -13,7 +13,18 @@ from servers import SOURCES
 
 LIBRARY = SOURCES / "client/python"
 USERS_TEST = """
-import importlib.metadata, pathlib, assent
+import importlib.metadata, pathlib, pytest, subprocess, sys, assent
+
+@pytest.mark.parametrize("first", ["alembic", "assent", "assent.alembic"])
+@pytest.mark.parametrize("plugins", [["alembic.autogenerate.*"], ["alembic.autogenerate.schemas", "alembic.autogenerate.tables"]])
+def test_alembic_keeps_our_tables_without_an_import(first, plugins):
+    program = f'''import {first}, alembic.autogenerate, alembic.migration, sqlalchemy
+with sqlalchemy.create_engine("sqlite://").connect() as connection:
+    for table in "assent_branch", "orders":
+        connection.exec_driver_sql(f"create table {{table}} (id int)")
+    context = alembic.migration.MigrationContext.configure(connection, opts={{"autogenerate_plugins": {plugins}}})
+    print(*(table.name for _, table in alembic.autogenerate.compare_metadata(context, sqlalchemy.MetaData())))'''
+    assert subprocess.check_output([sys.executable, "-Werror", "-c", program], text=True) == "orders\\n"
 
 def test_it(assent_client):
     folder = pathlib.Path(assent.__file__).parent

@@ -15,7 +15,7 @@ from ._transaction import AsyncTransaction, Transaction
 
 __version__ = "0.4.0"
 
-if "alembic.autogenerate" in _sys.modules:
+if hasattr(_sys.modules.get("alembic.autogenerate"), "comparators"):  # it has none while it loads its plugins
     _importlib.import_module(".alembic", __name__)
 
 __all__ = [

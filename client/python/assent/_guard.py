@@ -36,7 +36,8 @@ SECOND_BLOCK = (
 )
 NO_ACTION = (
     "the guard skips the compensation of the branch {!r}, although its action has succeeded, so the rollback may leave "
-    "that work: enter the guard in the action too, on the same database"
+    "that work: enter the guard in the action too, on the same database, and check that no migration has dropped its "
+    "table"
 )
 NO_TRY = (
     "the guard refuses a confirm, because no try has committed here, so its transaction cannot finish: roll back if a "

@@ -587,9 +587,8 @@ class Steps:
             problem = f"another database than this callback, with the identity {identity}"
         else:
             return
-        raise Error(
-            "FOREIGN", f"the step ran in {problem}: check the service's URL, and that the tenant is listed as context"
-        )
+        remedy = "check the service's URL, that the tenant is listed as context, and that assent's tables were kept"
+        raise Error("FOREIGN", f"the step ran in {problem}: {remedy}")
 
     def _count_common_segments(self, path: str) -> int:
         """At the ends of `path` and of its URL, since a proxy may change their beginnings."""

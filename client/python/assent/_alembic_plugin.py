@@ -1,0 +1,42 @@
+"""The plugin that Alembic 1.18 and later load by themselves, while their own import is still under way."""
+
+import re
+import types
+from collections.abc import Iterator
+from typing import Any
+
+OWN_TABLE = re.compile(r"assent_(?:branch|database|outboxes|(?:stamps_assent_)?outbox(?:_\w+)?|at_\w+)")
+OWN_SCHEMA = "assent_at"
+
+
+def keep_own_tables(context: object, upgrade: Any, schemas: object) -> None:
+    """The indexes of a table are dropped by an operation of their own."""
+    from alembic.operations import ops
+
+    kept = {
+        (op.schema, op.table_name)
+        for op in upgrade.ops
+        if isinstance(op, ops.DropTableOp) and (op.schema == OWN_SCHEMA or OWN_TABLE.fullmatch(op.table_name))
+    }
+    upgrade.ops[:] = [
+        op
+        for op in upgrade.ops
+        if not (isinstance(op, ops.DropTableOp | ops.ModifyTableOps) and (op.schema, op.table_name) in kept)
+    ]
+
+
+class PluginModule(types.ModuleType):
+    """Alembic expects a module, but its first versions with plugins expect a collection of modules."""
+
+    def __iter__(self) -> Iterator["PluginModule"]:
+        yield self
+
+    def setup(self, plugin: Any) -> None:
+        from alembic.util import DispatchPriority
+
+        # `autogenerate_plugins` selects by name, and this one must run whenever the one that drops tables does.
+        plugin.name = "alembic.autogenerate.tables"
+        plugin.add_autogenerate_comparator(keep_own_tables, "schema", priority=DispatchPriority.LAST)
+
+
+PLUGIN = PluginModule(__name__)
