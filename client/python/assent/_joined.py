@@ -25,6 +25,7 @@ from ._lock_waits import LockWatch
 from ._overwrites import LOST_IN_REQUEST, Overwrites
 from ._propagation import (
     KEEPS_METHOD,
+    NOT_FOUND,
     NOT_MODIFIED,
     OUTSIDE_HEADER,
     REFUSAL_HEADER,
@@ -163,6 +164,17 @@ class JoinedRequest:
             and any(one.kind in ("write", "step", "request") and not one.is_undone for one in scope.effects[-1])
         )
 
+    def _is_mere_lookup(self) -> bool:
+        """Whether its rollback loses nothing, and it cannot have missed a write of its transaction."""
+        assert self.tx is not None
+        tx = self.tx
+        if self._request.method not in SAFE_METHODS or has_work(tx._scope) or tx._has_children:
+            return False
+        return not any(
+            local.has_hidden_write or local.has_hooks() or tx._tables.hides_write(resource)
+            for _, resource, local in tx._members
+        )
+
     def _check_work(self, route: str, is_required: bool) -> None:
         """A lookup may be a POST, but its path has no reason to require a transaction."""
         assert self.tx is not None
@@ -193,7 +205,10 @@ class JoinedRequest:
         if not is_success and not self._has_redirected_after_work(status, location):
             if status in KEEPS_METHOD and has_work(self.tx._scope) and not keeps_path(location, self._list_paths()):
                 warn_once(REDIRECTED.format(route, status))
+            is_lookup = status == NOT_FOUND and self._is_mere_lookup()
             await self.roll_back(UnsuccessfulResponse())
+            if is_lookup and not self.headers:
+                self.headers[VOTE_HEADER] = f"{self.tx.xid}=empty"
             return
         for _, resource, local in self.tx._members:
             shares_snapshot = local.transactions > 1 and local.has_snapshot()

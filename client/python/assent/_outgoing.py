@@ -12,6 +12,7 @@ from ._cluster import IDENTITY_HEADER
 from ._errors import Error, OutcomeUnknown
 from ._propagation import (
     KEEPS_METHOD,
+    NOT_FOUND,
     NOT_MODIFIED,
     OUTSIDE_HEADER,
     REFUSAL_HEADER,
@@ -152,6 +153,9 @@ class ServiceCall:
                 await record_call(self._scope, "step", f"a step of {self._name}")
             elif self._has_work or self._message.may_write():
                 await record_call(self._scope, "request", self._name)
+            self._tx._accept_vote(self)
+            return None
+        if status == NOT_FOUND and vote == f"{self.xid}=empty" and await self._tx._end_child(self.xid):
             self._tx._accept_vote(self)
             return None
         failure = f"{self._name} has responded with {status}" + (f": {refusal}" if refusal else "")

@@ -19,6 +19,7 @@ OUTSIDE_HEADER = "Assent-Outside-Write"
 STEP_HEADER = "Assent-Ran-Step"
 SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
 NOT_MODIFIED = 304
+NOT_FOUND = 404
 KEEPS_METHOD = (307, 308)
 SEE_OTHER = (302, 303)  # a handler may respond with these after it has done its work
 KEY_BYTES_MIN = 32

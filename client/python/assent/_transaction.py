@@ -245,8 +245,16 @@ class BaseTransaction:
         except Error as error:
             if error.code != "UPGRADE_PENDING":  # then there are no steps
                 return False
+        return await self._end_child(xid)
+
+    async def _end_child(self, xid: str) -> bool:
+        """Roll back the request with this xid unless it has voted.  Return whether it has left nothing."""
+        transport = self._transport.adapt()
         try:
-            state = await fetch_state(self._transport.adapt(), xid)
+            state = await fetch_state(transport, xid)
+            if state.status == "ACTIVE":  # a Java service reports an ordinary rollback after its response
+                await transport.request("POST", "transaction/rollback", {"xid": xid})
+                state = await fetch_state(transport, xid)
         except Error as error:
             return error.code == "TXN_NOT_FOUND"
         return state.status in ("ROLLING_BACK", "ROLLED_BACK") and not state.outcome

@@ -265,6 +265,10 @@ class Tables:
         if self.policy != "allow" and (name in self._services or has_writes(self._list_hashes(), name)):
             self._block.defer_warning(OUTSIDE.format(name))
 
+    def hides_write(self, resource: str) -> bool:
+        """Whether another part of the transaction has written in that database."""
+        return self.policy != "allow" and has_writes(self._unseen, resource)
+
     def has_read(self, table: str) -> bool:
         return any(usage._has_read(table) for usage in self._usages)
 

@@ -391,13 +391,26 @@ def check_kills(chain):
             chain.start(victim)
 
 
+def check_lookups(chain):
+    """The first service has written in PostgreSQL, which has the even accounts."""
+    for offset, mode, refusal in (3, "", ""), (2, "", "404"), (3, "write", "404"), (3, "forbid", "403"):
+        transfer = chain.create_transfer()
+        outcome = chain.run(transfer, "last/find", mode, via="lookup", accounts=[transfer.id + offset])
+        assert (f"has responded with {refusal}" if refusal else "committed") in outcome, (offset, mode, outcome)
+        chain.await_end()
+        assert chain.read_changes(transfer) == [UNCHANGED if refusal else (-3, 0, 0, 0)]
+    assert chain.run(transfer := chain.create_transfer(), mode="find") == "committed"
+    chain.await_end()
+    assert chain.read_changes(transfer) == [COMMITTED]
+
+
 def run_chain(servers, java, environment):
     with Chain(servers, java, environment) as chain:
         try:
             chain.start(*NAMES)
             failed = []
             for check in (check_outcomes, check_lost_interceptors, check_calls, check_required, check_locks, check_headers,
-                          check_clusters, check_kills):
+                          check_lookups, check_clusters, check_kills):
                 try:
                     check(chain)
                 except AssertionError:  # the others still run, since the services are slow to start

@@ -31,6 +31,8 @@ class Account(models.Model):
 
 def credit(request, amount=1):
     """Does not look at the response of the next service."""
+    if request.GET.get("mode") == "find":
+        assert last.get("/find", params={"account": 1}).status_code == 404
     account = Account.objects.select_for_update().get(id=int(request.GET["id"]) + 1)
     account.balance += amount
     account.save()

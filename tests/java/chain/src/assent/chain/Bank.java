@@ -35,6 +35,7 @@ import org.springframework.transaction.event.TransactionalEventListener;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
+import org.springframework.web.bind.annotation.GetMapping;
 import org.springframework.web.bind.annotation.PostMapping;
 import org.springframework.web.bind.annotation.RequestParam;
 import org.springframework.web.bind.annotation.RestController;
@@ -119,6 +120,10 @@ public class Bank {
         @Transactional
         public void add(int id, long amount) {
             entities.find(Account.class, id).balance += amount;
+        }
+
+        public void flush() {
+            entities.flush();
         }
 
         @Transactional(readOnly = true)
@@ -227,6 +232,17 @@ public class Bank {
             accounts.mask(id + 2);
         }
 
+        /** Even accounts are in PostgreSQL. */
+        @GetMapping("/*/find")
+        void findNothing(int account, @RequestParam(defaultValue = "") String mode) {
+            JdbcTemplate jdbc = new JdbcTemplate(account % 2 == 0 ? context.getBean(DataSource.class) : mariadb);
+            jdbc.queryForList("select id from account where id = -1");
+            if (mode.equals("write")) {
+                add(account, null);
+            }
+            throw new ResponseStatusException(mode.equals("forbid") ? HttpStatus.FORBIDDEN : HttpStatus.NOT_FOUND);
+        }
+
         @PostMapping("/*/nothing")
         void doNothing() {
         }
@@ -240,6 +256,10 @@ public class Bank {
             ClientHttpRequestInterceptor own = (request, body, next) -> next.execute(request, body);
             RestTemplateBuilder builder = context.getBean(RestTemplateBuilder.class);
             return switch (via) {
+                case "lookup" -> {
+                    context.getBean(Accounts.class).flush();
+                    yield context.getBean(RestClient.class).get().uri(to).exchange((request, response) -> response.getStatusCode());
+                }
                 case "feign" -> context.getBean(Remote.class).post(to);
                 case "future" -> CompletableFuture.supplyAsync(() -> call("client", to)).join();
                 case "unknown-client" -> new RestTemplate().postForEntity(to, "", String.class);

@@ -50,6 +50,7 @@ public final class AssentPropagation {
     public static final String WRITTEN_TABLES_HEADER = "Assent-Written-Tables";
     private static final int KEY_BYTES_MIN = 32;
     private static final int UNAUTHORIZED = 401;
+    private static final int NOT_FOUND = 404;
     private static final Set<Integer> REDIRECTS = Set.of(301, 302, 303, 307, 308);
 
     private final AssentJta jta;
@@ -360,6 +361,10 @@ public final class AssentPropagation {
                 }
                 return;
             }
+            if (status == NOT_FOUND && (xid + "=empty").equals(vote) && lacksVote()) {
+                transaction.completion.children().recordVote(header);
+                return;
+            }
             String refusal = responseHeaders.apply(REFUSAL_HEADER);
             String failure = name + " has responded with " + status + (refusal == null ? "" : ": " + refusal)
                     + (successful ? ", but has not joined the transaction: enable joining in that service, let proxies "
@@ -501,6 +506,14 @@ public final class AssentPropagation {
         public void decline() {
             if (transaction.completion.children().isEmpty()) {
                 transaction.completion.nesting().decline();
+            }
+        }
+
+        /** Call it before {@link #rollBack} if the response is a 404. After a mere lookup, the caller may then still commit. */
+        public void reportAbsence() {
+            if (safe && vote == null && !hasWork()
+                    && transaction.listTableWatches().stream().noneMatch(TableWatch::mayHaveMissedWrite)) {
+                vote = "empty";
             }
         }
 

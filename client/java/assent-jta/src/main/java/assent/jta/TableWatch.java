@@ -367,6 +367,20 @@ final class TableWatch {
         return checksums;
     }
 
+    /** Whether it may have used a table that another part of the transaction has written. It reports nothing. */
+    boolean mayHaveMissedWrite() {
+        try {
+            if (missed.isEmpty() || session.isExposed()) {
+                return session.isExposed();
+            }
+            Set<String> used = new HashSet<>(words);
+            listTables(false).keySet().forEach(table -> used.add(removeSchema(table)));
+            return UnseenWrites.findHidden(missed, resource, session, used) != null;
+        } catch (SQLException e) { // the transaction is aborted
+            return true;
+        }
+    }
+
     /** Call it after the application's last statement. It throws if a doubt is to be refused. */
     void verify(boolean wrote) throws SQLException {
         if (session.isExposed()) {

@@ -198,15 +198,24 @@ final class UnseenWrites {
 
     /** Reports the first of the tables that has a hidden write. */
     void compare(Set<String> hidden, Resource resource, Session session, Collection<String> tables) throws SQLException {
+        String table = findHidden(hidden, resource, session, tables);
+        if (table != null) {
+            reportTable(resource, table);
+        }
+    }
+
+    /** That table, or null. */
+    static String findHidden(Set<String> hidden, Resource resource, Session session, Collection<String> tables)
+            throws SQLException {
         Set<String> names = new HashSet<>(tables);
         names.add(ANY);
         for (String table : names) {
             List<String> checksums = listChecksums(resource, session, table);
             if (hidden.contains(ANY) ? table.equals(ANY) : hidden.contains(checksums.get(resource.seemsUnregistered() ? 1 : 0))) {
-                reportTable(resource, table);
-                return;
+                return table;
             }
         }
+        return null;
     }
 
     void reportTable(Resource resource, String table) {

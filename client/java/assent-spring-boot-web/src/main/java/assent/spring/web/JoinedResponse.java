@@ -105,6 +105,8 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
             synchronizations.vote();
         } else if (status == SC_UNAUTHORIZED) {
             joined.decline();
+        } else if (status == SC_NOT_FOUND) {
+            joined.reportAbsence();
         } else if (AssentPropagation.isRedirect(status)) {
             concludeRedirect(status, synchronizations);
         }
