@@ -9,6 +9,7 @@ from typing import Any
 
 import anyio
 from starlette.applications import Starlette
+from starlette.background import BackgroundTasks
 from starlette.datastructures import Headers, MutableHeaders
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Router
@@ -17,6 +18,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from ._blocking import await_to_end, run
 from ._call import Request, read_asgi_target
 from ._client import AsyncClient, Client
+from ._early_effects import watch_tasks
 from ._error_responses import watch_request
 from ._errors import Refused
 from ._handler import FinalResponse
@@ -96,6 +98,7 @@ async def start_application(app: Starlette, scope: Scope, receive: Receive, send
         raise
 
 
+watch_tasks(BackgroundTasks)
 Router.__call__ = route_request  # type: ignore[method-assign,assignment]
 Starlette.__call__ = start_application  # type: ignore[method-assign,assignment]
 

@@ -12,6 +12,7 @@ from django.conf import settings
 from django.utils.module_loading import import_string
 
 from ._django_hooks import replace_method
+from ._savepoints import has_changes
 from ._scope import REMEDY, Block, current, warn_or_refuse
 
 METHODS = {"add", "set", "set_many", "incr", "decr"}
@@ -26,7 +27,7 @@ KEPT = (
 
 
 def check_at_end(block: Block, may_refuse: bool) -> None:
-    if any(effect.kind in ("write", "step", "request") for effect in block.effects[-1]):
+    if has_changes(block, counts_undone=True):
         warn_or_refuse(block if may_refuse else None, KEPT)
 
 

@@ -294,6 +294,7 @@ class GuardedBlock:
             self._has_written = earlier_writes is not None and await local.count_writes() > earlier_writes
             local.runs_hooks = verdict == "RUN" or not self._has_written  # they would announce discarded work
             may_have_written = local.may_have_written()
+            has_write = has_work(scope) or local.has_driver_writes() or (may_have_written and local.has_framework)
             is_repeated = verdict == "DUPLICATE" and self.is_delivered and not scope.has_declared_work
             if is_repeated and (has_work(scope) or local.has_driver_writes()):
                 warn_once(DISCARDED)
@@ -309,7 +310,7 @@ class GuardedBlock:
             if self._before_commit is not None and verdict == "RUN":
                 await self._before_commit()
             if handler is not None and verdict == "RUN":
-                await self._await_response(handler)
+                await self._await_response(handler, has_write)
             else:
                 self._report_idleness()
 
@@ -464,7 +465,7 @@ class GuardedBlock:
         if state < 0:
             raise self._rows.describe_unfinished(state)
 
-    async def _await_response(self, handler: Handler) -> None:
+    async def _await_response(self, handler: Handler, has_write: bool) -> None:
         counts_writes = self._local.has_framework and self._local.source is not None
         if handler.result in ("FAILURE", "ERROR") or (handler.result == "ONGOING" and counts_writes):
             self._may_be_partial = True  # the block was that of a dependency
@@ -477,7 +478,7 @@ class GuardedBlock:
             await self._local.hold()
             self._hold.enter_context(announce_hold(self._local.source, handler))
             end = functools.partial(self._end, self._stack.pop_all(), handler)
-            handler.hold(HeldBlock(self._local.source, is_blocking.get(), end, self._local.can_end_hold))
+            handler.hold(HeldBlock(self._local.source, is_blocking.get(), end, self._local.can_end_hold, has_write))
         else:
             if self._is_strict and self._local.source is None:
                 warn_once(NOT_HELD)

@@ -137,6 +137,7 @@ class HeldBlock(NamedTuple):
     is_blocking: bool
     end: Callable[[Result | None], Coroutine[Any, Any, None]]  # None: commit before the response is known
     can_end: Callable[[], bool]
+    has_write: bool = False
 
 
 class Handler:
@@ -175,6 +176,9 @@ class Handler:
     def is_holding(self, source: object) -> bool:
         return any(block.source == source for block in self._held)
 
+    def is_holding_writes(self) -> bool:
+        return any(block.has_write for block in self._held)
+
     def expect_success(self, report: Callable[[], None]) -> None:
         """Work has been committed.  Call `report` if the response denies that."""
         self._reports.append(report)
@@ -209,9 +213,10 @@ class Handler:
             else:
                 await asyncio.wait(map(asyncio.wrap_future, running))
 
-    def commit_for_thread(self) -> None:
+    def commit_for_reader(self, *, needs_write: bool) -> None:
+        """Another thread or process is about to begin work that may need the rows."""
         for block in list(self._held) if self._caller == identify_caller() else ():
-            if block.is_blocking and block in self._held and block.can_end():
+            if block.is_blocking and block in self._held and block.can_end() and (block.has_write or not needs_write):
                 run(self.commit_early(block.source))
 
     @contextlib.contextmanager

@@ -38,7 +38,7 @@ from ._propagation import (
     names_path,
     verify_invitation,
 )
-from ._savepoints import has_work
+from ._savepoints import has_changes, has_work
 from ._scope import Scope, Strict, current, log, warn_once
 from ._transaction import AsyncTransaction, BaseTransaction, Transaction
 from ._transport import quote
@@ -161,7 +161,7 @@ class JoinedRequest:
             status in SEE_OTHER
             and not scope.exception
             and not names_path(location, self._list_paths())
-            and any(one.kind in ("write", "step", "request") and not one.is_undone for one in scope.effects[-1])
+            and has_changes(scope)
         )
 
     def _is_mere_lookup(self) -> bool:

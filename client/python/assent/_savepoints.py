@@ -156,6 +156,12 @@ def has_work(block: Block) -> bool:
     )
 
 
+def has_changes(block: Block, counts_undone: bool = False) -> bool:
+    """Those that the rollback of its transaction would undo."""
+    effects = block.effects[-1]
+    return any(one.kind in ("write", "step", "request") and (counts_undone or not one.is_undone) for one in effects)
+
+
 def check_caught_errors(block: Block) -> None:
     """A caught error has cost one member a write, while the work on another, or of a step or request, stays."""
     effects = block.effects[-1]

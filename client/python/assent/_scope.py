@@ -234,6 +234,7 @@ class Block(Scope):
 
     def __enter__(self) -> None:
         install_hooks("._threads")
+        install_hooks("._early_effects").watch_senders()
         install_hooks("._driver_writes").watch_drivers()
         install_framework_hooks()
         current.set(self)
@@ -475,9 +476,9 @@ def find_watching_scope(source: object, name: Callable[[], str]) -> Scope | None
     return scope if scope.is_joined or not is_incidental() else None
 
 
-def is_incidental() -> bool:
+def is_incidental(incidental: set[str] = INCIDENTAL_MODULES) -> bool:
     modules = (frame.f_globals.get("__name__") for frame, _ in traceback.walk_stack(sys._getframe()))
-    return not INCIDENTAL_MODULES.isdisjoint(modules)
+    return not incidental.isdisjoint(modules)
 
 
 def check_abandoned(find_handle: Callable[[], object]) -> None:

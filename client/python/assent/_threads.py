@@ -19,7 +19,7 @@ from ._scope import REMEDY, Scope, Spawned, current, enter_scope, install_framew
 
 def prepare_thread() -> Spawned | None:
     if (handler := current_handler.get()) is not None:  # the thread may read the rows of a block that has ended
-        handler.commit_for_thread()
+        handler.commit_for_reader(needs_write=False)
     origin = None if (scope := current.get()) is None else scope.get_origin()
     return None if origin is None else Spawned(origin)
 

@@ -14,6 +14,7 @@ from starlette.types import Message, Receive, Scope, Send
 from . import Refused, Request
 from ._asgi import JoinMiddleware, serve_alone
 from ._call import read_asgi_target
+from ._early_effects import watch_tasks
 from ._error_responses import check_returned_error
 from ._handler import FinalResponse, Handler, current_handler, wrap_view
 from ._propagation import REFUSAL_HEADER
@@ -64,6 +65,7 @@ async def _check_result(*args: Any, **options: Any) -> Any:
 
 fastapi.FastAPI.__call__ = _check_response  # type: ignore[method-assign,assignment]
 fastapi.routing.serialize_response = _check_result
+watch_tasks(fastapi.BackgroundTasks)  # which does not call Starlette's method
 
 
 def _check_committed(request: Request, kind: type[BaseException] | None, *exception: object) -> None:

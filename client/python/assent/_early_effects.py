@@ -1,0 +1,80 @@
+"""Tasks and mail that leave the process after what the application takes for its commit, which is still deferred.
+
+No single event reveals them: a broker's connection is pooled, and sockets also carry queries, logs and traces.
+Celery's signals ignore exceptions, so a task would follow a refusal or a failed commit.
+"""
+
+import functools
+import sys
+from collections.abc import Callable
+from typing import Any
+
+from ._handler import current_handler
+from ._methods import replace_method
+from ._savepoints import has_changes
+from ._scope import INCIDENTAL_MODULES, Block, Scope, current, is_incidental, warn_once, warn_or_refuse
+
+TASK = "queues a Celery task"
+SENDERS = (
+    ("celery.app.base", "Celery", "send_task", TASK),
+    ("django.core.mail.message", "EmailMessage", "send", "sends mail"),
+    ("smtplib", "SMTP", "sendmail", "sends mail"),
+)
+EXEMPT_MODULES = INCIDENTAL_MODULES | {"django.db.backends.base.base"}  # the last runs on_commit() hooks
+EARLY = (
+    "a joined request changes data and then {} before its caller commits, so other processes do not see that data "
+    "yet, and a rollback undoes only the data: use the outbox or Django's on_commit(), or declare an independent "
+    "effect with assent.outside()"
+)
+HELD = (
+    "a handler queues a Celery task while its guarded block waits for the response, so the task may miss its rows: "
+    "queue it in on_commit() or after_commit, or declare an independent task with assent.outside()"
+)
+
+
+def has_deferred_changes(scope: Scope | None) -> bool:
+    """Whether it is that of a joined request, or of its thread, whose changes wait for the caller."""
+    block = None if scope is None else scope.get_origin()
+    return block is not None and block.is_joined and block.step is None and has_changes(block)
+
+
+def send(effect: str, original: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
+    scope, handler = current.get(), current_handler.get()
+    if has_deferred_changes(scope) and not is_incidental(EXEMPT_MODULES):
+        warn_or_refuse(scope, EARLY.format(effect), is_due=True)
+    # Mail reads no rows, and after its failure the block must still roll back, so that the call is repeated.
+    is_due = effect == TASK and not (scope and scope.is_deliberate)
+    if is_due and handler is not None and handler.is_holding_writes() and not is_incidental(EXEMPT_MODULES):
+        handler.commit_for_reader(needs_write=True)
+        if handler.is_holding_writes():
+            warn_once(HELD)
+    return original(*args, **options)
+
+
+@functools.cache
+def watch_sender(kind: type, method: str, effect: str) -> None:
+    replace_method(kind, method, functools.partial(send, effect))
+
+
+def watch_senders() -> None:
+    for module, name, method, effect in SENDERS:
+        if kind := getattr(sys.modules.get(module), name, None):
+            watch_sender(kind, method, effect)
+
+
+def measure_work(block: Block) -> tuple[int, int]:
+    return len(block.effects[-1]), sum(member.local.transactions for member in (block.tx._members if block.tx else ()))
+
+
+def watch_tasks(kind: Any) -> None:
+    """For a class of background tasks.  They precede the vote, which is right only if they use the transaction."""
+
+    @functools.wraps(original := kind.__call__)
+    async def run_tasks(tasks: Any) -> None:  # not replace_method(): Starlette asks whether it is a coroutine function
+        block = current.get()
+        before = isinstance(block, Block) and tasks.tasks and has_deferred_changes(block) and measure_work(block)
+        await original(tasks)
+        if isinstance(block, Block) and before and before == measure_work(block) and not block.has_declared_work:
+            warn_or_refuse(block, EARLY.format("runs a background task"))
+
+    kind.__call__ = run_tasks
