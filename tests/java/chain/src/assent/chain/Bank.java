@@ -258,7 +258,7 @@ public class Bank {
             return switch (via) {
                 case "lookup" -> {
                     context.getBean(Accounts.class).flush();
-                    yield context.getBean(RestClient.class).get().uri(to).exchange((request, response) -> response.getStatusCode());
+                    yield context.getBean(RestClient.class).get().uri(to).exchange((sent, response) -> response.getStatusCode());
                 }
                 case "feign" -> context.getBean(Remote.class).post(to);
                 case "future" -> CompletableFuture.supplyAsync(() -> call("client", to)).join();
