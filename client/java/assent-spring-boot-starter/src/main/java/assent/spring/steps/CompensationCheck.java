@@ -25,21 +25,13 @@ final class CompensationCheck {
     /** By a step's name, the tables that any of its calls have written, and those of the steps that it has called. */
     private final Map<String, Long> ownTables = new ConcurrentHashMap<>();
     private final Map<String, Long> innerTables = new ConcurrentHashMap<>();
-    private final ThreadLocal<String> running = new ThreadLocal<>();
 
-    /** The thread runs the method of this step, or of none. Returns the previous one. */
-    String setRunningStep(String name) {
-        String outer = running.get();
-        running.set(name);
-        return outer;
-    }
-
-    /** Call it after the step's last statement, when its method has returned. */
-    void recordStep(BoundStep step, String xid, String branch, Changes changes) {
+    /** Call it after the step's last statement, when its method has returned. {@code outer} has called it, or is null. */
+    void recordStep(BoundStep step, StepMethod outer, String xid, String branch, Changes changes) {
         if (changes.written() != Changes.ALL) {
             ownTables.merge(step.method.name, changes.written(), (left, right) -> left | right);
-            if (running.get() != null) {
-                innerTables.merge(running.get(), changes.written(), (left, right) -> left | right);
+            if (outer != null) {
+                innerTables.merge(outer.name, changes.written(), (left, right) -> left | right);
             }
         }
         long token = step.method.cancel.takesResult() ? changes.hasOnlyRead() ? HAS_ONLY_READ : 0

@@ -39,6 +39,7 @@ final class StepCallbacks {
         }
         Map<String, StepContext> contexts = runner.settings().contexts();
         Runnable resetLocale = CallerLocale.restore(payload);
+        WaitingMessages.Running outer = WaitingMessages.swapCall(new WaitingMessages.Running(call, null));
         try {
             payload.path("context").properties().forEach(stored -> {
                 if (!contexts.containsKey(stored.getKey())) {
@@ -64,6 +65,7 @@ final class StepCallbacks {
                 }
             }
         } finally {
+            WaitingMessages.swapCall(outer);
             resetLocale.run();
             contexts.values().forEach(context -> context.setter().accept(null));
         }
@@ -108,13 +110,7 @@ final class StepCallbacks {
             CurrentStep.CURRENT.set(current);
             Execution execution = new Execution(runner.jta, callback.method(), arguments);
             Runnable checkEntities = runner.watchEntities(method, arguments);
-            WaitingMessages.Running outer = WaitingMessages.swapCall(new WaitingMessages.Running(call, null));
-            Object returned;
-            try {
-                returned = step.invoke(callback, arguments, execution);
-            } finally {
-                WaitingMessages.swapCall(outer);
-            }
+            Object returned = step.invoke(callback, arguments, execution);
             if (callback.method().getReturnType() != void.class && !Boolean.TRUE.equals(returned)) {
                 throw new IllegalStateException(callback.method().getName() + "() has returned " + returned);
             }

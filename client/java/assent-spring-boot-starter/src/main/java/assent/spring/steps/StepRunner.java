@@ -14,6 +14,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.function.Consumer;
 import org.aopalliance.intercept.MethodInvocation;
 import org.springframework.aop.ProxyMethodInvocation;
 import org.springframework.transaction.IllegalTransactionStateException;
@@ -91,6 +92,7 @@ final class StepRunner {
             Doubts.Call doubt = doubts.openStep(method, true);
             int isolation = method.isolation != ISOLATION_DEFAULT ? method.isolation : attempt.findIsolation(ISOLATION_DEFAULT);
             List<Object> owners = new ArrayList<>();
+            StepMethod outer = (StepMethod) jta.getResource(StepMethod.class);
             Object result = scope.runStep(step, attempt, isolation, doubt, () -> {
                 String owner = registered != null ? registered
                         : register(method, attempt, payload.put("guardSchema", StepScope.locateTable(step)));
@@ -100,26 +102,19 @@ final class StepRunner {
                             + owner + " has been rolled back", null);
                 }
                 jta.putResource(Overwrites.class, new Overwrites(doubt));
-                String outer = compensations.setRunningStep(method.name);
-                Object value;
-                try {
-                    value = runMethod(method, attempt.branch(), call);
-                } finally {
-                    compensations.setRunningStep(outer);
-                }
+                jta.putResource(StepMethod.class, method);
+                Object value = runMethod(method, attempt.branch(), call);
                 if (!jta.getRollbackOnly()) {
                     json.requireUnchanged(method, call.getArguments(), arguments);
                     if (doubt.expectsChange() || method.cancel.takesResult() && !method.alwaysCompensates) {
                         transactions.inspectChanges(changes -> {
                             if (!transactions.mayHaveChangedSchema()) {
-                                compensations.recordStep(step, owner, attempt.branch(), changes);
+                                compensations.recordStep(step, outer, owner, attempt.branch(), changes);
                             }
                         });
                     }
-                    if (TransactionSynchronizationManager.getSynchronizations().stream().anyMatch(hooks::dependsOnOutcome)) {
-                        doubt.warn("it has an after-commit or after-rollback listener, which follows the step's own commit and "
-                                + "not the caller's outcome. Use a confirm or the compensation");
-                    }
+                    checkListeners(doubt::warn);
+                    runAfterListeners(() -> checkListeners(doubt::logOnce)); // the checks of assent.strict=all are fixed
                     if (method.keepsResult()) {
                         runAfterListeners(() -> attempt.keepResult(json.encodeResult(method, value)));
                     }
@@ -143,6 +138,13 @@ final class StepRunner {
                 return error.result;
             }
             throw e;
+        }
+    }
+
+    private void checkListeners(Consumer<String> reporter) {
+        if (TransactionSynchronizationManager.getSynchronizations().stream().anyMatch(hooks::dependsOnOutcome)) {
+            reporter.accept("it has an after-commit or after-rollback listener, which follows the step's own commit and not the "
+                    + "caller's outcome. Use a confirm or the compensation");
         }
     }
 
