@@ -220,6 +220,11 @@ public final class AssentJta
         unseenWrites.report(reason);
     }
 
+    /** Not part of the API. The result warns like {@link #reportLateCommit}, on any thread and after the request's end. */
+    public Runnable prepareLateWarning(String reason) {
+        return unseenWrites.prepareWarning(reason);
+    }
+
     /** Declares these kinds of work correct, and no others. They cause neither a warning nor a refusal. */
     public void setIntendedWork(Collection<DoubtfulWork> kinds) {
         unseenWrites.doubts.setIntended(kinds);

@@ -234,11 +234,26 @@ final class UnseenWrites {
     }
 
     void report(String reason) {
-        String message = reason + DECLARATION;
         if (policy == UnseenWritePolicy.REFUSE || policy == UnseenWritePolicy.WARN && jta.framework().refusesAllDoubts()) {
-            throw failRequest(new AssentException("CONFLICT", message, null));
-        } else if (policy == UnseenWritePolicy.WARN && warned.add(message)) {
-            AssentJta.LOG.log(Level.WARNING, "Set assent.propagation.unseen-writes=refuse to refuse this: {0}", message);
+            throw failRequest(new AssentException("CONFLICT", reason + DECLARATION, null));
+        }
+        logOnce("Set assent.propagation.unseen-writes=refuse to refuse this: {0}", addRoute(reason));
+    }
+
+    /** For work of this thread's request that shows only when it is too late to refuse it. */
+    Runnable prepareWarning(String reason) {
+        String message = addRoute(reason);
+        return () -> logOnce("This may be a mistake: {0}", message);
+    }
+
+    private String addRoute(String reason) {
+        GlobalTransaction request = requests.get();
+        return request == null || request.route == null ? reason : reason + " (route: " + request.route.get() + ")";
+    }
+
+    private void logOnce(String format, String message) {
+        if (policy != UnseenWritePolicy.ALLOW && warned.add(message)) {
+            AssentJta.LOG.log(Level.WARNING, format, message + DECLARATION);
         }
     }
 

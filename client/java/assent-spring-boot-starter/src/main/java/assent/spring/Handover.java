@@ -30,6 +30,8 @@ final class Handover implements WorkerWrites.Origin, TransactionSynchronization 
     private static final int OPEN = -2;
     private static final int ENDING = -1;
     private static final int REGISTRAR_FRAMES = 20;
+    private static final String MISSED_WRITES = "a joined request hands work to another thread, whose statements cannot see what "
+            + "the request has written, even in a method that has ended. Do that work on the request's thread";
 
     /** Null for an effect of the guard in a local transaction. */
     private final AssentJta jta;
@@ -41,9 +43,11 @@ final class Handover implements WorkerWrites.Origin, TransactionSynchronization 
     private String write;
     private String refusal;
     private boolean reported;
-    /** It is a joined request that had written when it handed work over, and that work has run a statement. */
-    private boolean hidesWrites;
+    /** Null unless it is a joined request that had written when it handed work over. */
+    private Runnable lateWarning;
+    /** Whether that work has run a statement, and whether it is too late to refuse the request for that. */
     private boolean missedWrites;
+    private boolean isPastCheck;
 
     /** The origin of a scheduler's task. It may be meant to outlive its call, so only {@code assent.refused} refuses it. */
     private record Scheduled(Handover call) implements WorkerWrites.Origin {
@@ -95,20 +99,28 @@ final class Handover implements WorkerWrites.Origin, TransactionSynchronization 
     }
 
     private synchronized Handover noteTask() {
-        hidesWrites |= jta != null && jta.isJoined() && jta.hasChangedRows();
+        if (lateWarning == null && jta != null && jta.isJoined() && jta.hasChangedRows()) {
+            lateWarning = jta.prepareLateWarning(MISSED_WRITES);
+        }
         return this;
     }
 
+    /** After the request's end, the statement races with the caller's commit. */
     @Override
     public synchronized void noteStatement() {
-        missedWrites |= hidesWrites;
+        if (lateWarning != null && !missedWrites) {
+            missedWrites = true;
+            if (isPastCheck) {
+                lateWarning.run();
+            }
+        }
     }
 
     @Override
     public synchronized void beforeCommit(boolean readOnly) {
+        isPastCheck = true;
         if (missedWrites) {
-            jta.reportLateCommit("a joined request hands work to another thread, whose statements cannot see what the request "
-                    + "has written, even in a method that has ended. Do that work on the request's thread");
+            jta.reportLateCommit(MISSED_WRITES);
         }
     }
 
