@@ -453,6 +453,11 @@ public final class AssentPropagation {
                     || !transaction.listOwnWrites().isEmpty();
         }
 
+        /** Not part of the API. Whether its vote is certain to fail. */
+        public boolean isRollbackOnly() {
+            return transaction.delegate.getRollbackOnly();
+        }
+
         /** Not part of the API. Reports work that may be wrong because it commits late. Throws if that is to be refused. */
         public void reportLateCommit(String reason) {
             jta.reportLateCommit(reason);

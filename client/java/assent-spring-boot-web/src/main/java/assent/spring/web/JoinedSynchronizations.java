@@ -75,7 +75,9 @@ public final class JoinedSynchronizations implements AutoCloseable {
     void flush() {
         triggerBeforeCommit();
         try {
-            TransactionSynchronizationUtils.triggerFlush();
+            if (!joined.isRollbackOnly()) { // the error of a failed session would hide the cause
+                TransactionSynchronizationUtils.triggerFlush();
+            }
         } catch (Throwable e) {
             failure = failure == null ? e : failure;
         }
@@ -127,7 +129,7 @@ public final class JoinedSynchronizations implements AutoCloseable {
     private void triggerBeforeCommit() {
         try {
             for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
-                if (failure == null && triggered.add(each)) {
+                if (failure == null && !joined.isRollbackOnly() && triggered.add(each)) {
                     each.beforeCommit(false);
                 }
             }
@@ -144,6 +146,9 @@ public final class JoinedSynchronizations implements AutoCloseable {
     }
 
     private void refuseHooks() throws JoinException {
+        if (joined.isRollbackOnly()) { // the vote names the cause
+            return;
+        }
         for (TransactionSynchronization each : TransactionSynchronizationManager.getSynchronizations()) {
             if (hooks.needsCommit(each)) {
                 throw new JoinException(500, "cannot vote for the commit: a joined request commits after its response, and so "
