@@ -1,7 +1,11 @@
 package assent.spring.web;
 
 import java.lang.reflect.Field;
+import java.lang.reflect.Method;
 import java.util.regex.Pattern;
+import org.springframework.beans.DirectFieldAccessor;
+import org.springframework.context.ApplicationEvent;
+import org.springframework.context.event.ApplicationListenerMethodAdapter;
 import org.springframework.core.SpringVersion;
 import org.springframework.transaction.event.TransactionPhase;
 import org.springframework.transaction.event.TransactionalApplicationListener;
@@ -21,6 +25,8 @@ public final class SpringInternals {
             Pattern.compile("org\\.(?:springframework|mybatis)\\.|assent\\.(?:client|spring)\\.");
     /** From a synchronization to the transaction interceptor, with one to spare for a manager that delegates. */
     private static final int COMMIT_FRAMES = 8;
+    /** In SpEL, a bean, a class or a constructor. With those, a condition may have another value after the commit. */
+    private static final Pattern OUTSIDE_STATE = Pattern.compile("@|(?<!&)&(?!&)|\\bT\\s*\\(|\\b(?i:new)\\s");
     private static final String EVENTS = "org.springframework.transaction.event.";
 
     /** Only a subclass may ask for the innermost transactional method. */
@@ -71,8 +77,7 @@ public final class SpringInternals {
         /** Whether its work may depend on whether the transaction has rolled back. */
         boolean needsOutcome(TransactionSynchronization synchronization) {
             if (listener.getDeclaringClass().isInstance(synchronization)) {
-                Object found = ReflectionUtils.getField(listener, synchronization);
-                return ((TransactionalApplicationListener<?>) found).getTransactionPhase() == TransactionPhase.AFTER_ROLLBACK;
+                return mayRunIn(TransactionPhase.AFTER_ROLLBACK, synchronization);
             }
             return isOfApplication(synchronization) && ReflectionUtils.findMethod(synchronization.getClass(), "afterCompletion",
                     int.class).getDeclaringClass() != TransactionSynchronization.class;
@@ -81,8 +86,7 @@ public final class SpringInternals {
         /** Whether the synchronization has work that may run only after a commit. */
         boolean needsCommit(TransactionSynchronization synchronization) {
             if (listener.getDeclaringClass().isInstance(synchronization)) {
-                Object found = ReflectionUtils.getField(listener, synchronization);
-                return ((TransactionalApplicationListener<?>) found).getTransactionPhase() == TransactionPhase.AFTER_COMMIT;
+                return mayRunIn(TransactionPhase.AFTER_COMMIT, synchronization);
             }
             if (jms != null && jms.getDeclaringClass().isInstance(synchronization)) { // it has a local transaction, or is in ours
                 return (Boolean) ReflectionUtils.getField(jms, synchronization);
@@ -92,9 +96,33 @@ public final class SpringInternals {
             return owner != TransactionSynchronization.class && !type.getName().startsWith("org.springframework.orm.")
                     && !type.getName().startsWith("assent.spring."); // which only check the work
         }
+
+        private boolean mayRunIn(TransactionPhase phase, TransactionSynchronization synchronization) {
+            var found = (TransactionalApplicationListener<?>) ReflectionUtils.getField(listener, synchronization);
+            return found.getTransactionPhase() == phase && !isExcludedByCondition(found, synchronization);
+        }
     }
 
     private SpringInternals() {
+    }
+
+    /** Spring evaluates a listener's condition only in its phase. In doubt, as without one of these members, it is true. */
+    private static boolean isExcludedByCondition(Object listener, TransactionSynchronization synchronization) {
+        try {
+            if (!(listener instanceof ApplicationListenerMethodAdapter)
+                    || !(new DirectFieldAccessor(listener).getPropertyValue("condition") instanceof String condition)
+                    || condition.isBlank() || OUTSIDE_STATE.matcher(condition).find()) {
+                return false;
+            }
+            Class<?> type = ApplicationListenerMethodAdapter.class;
+            Method resolve = type.getDeclaredMethod("resolveArguments", ApplicationEvent.class);
+            Method decide = type.getDeclaredMethod("shouldHandle", ApplicationEvent.class, Object[].class);
+            Method.setAccessible(new Method[] {resolve, decide}, true);
+            Object event = new DirectFieldAccessor(synchronization).getPropertyValue("event");
+            return !(Boolean) decide.invoke(listener, event, resolve.invoke(listener, event));
+        } catch (ReflectiveOperationException | RuntimeException e) {
+            return false;
+        }
     }
 
     /** Within a commit: its method, if that has thrown an exception and has no rule that asks for a commit. Otherwise null. */
