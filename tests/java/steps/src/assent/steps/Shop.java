@@ -83,6 +83,12 @@ class Shop {
     record BeforeCommit(Code code) {
     }
 
+    public record Shipped(String kind) {
+    }
+
+    record Flagged() {
+    }
+
     record Order(BigDecimal price, long serial, OffsetDateTime time, Set<String> tags, Map<Integer, List<Note>> notes,
             Timestamp stamp) {
     }
@@ -231,6 +237,18 @@ class Shop {
 
     @TransactionalEventListener(phase = TransactionPhase.AFTER_ROLLBACK)
     void noteRollback(Receipt event) {
+    }
+
+    @TransactionalEventListener(condition = "#a0.kind.equals('mail')")
+    void sendMail(Shipped event) {
+    }
+
+    @TransactionalEventListener(condition = "#a0.kind == 'apology'", phase = TransactionPhase.AFTER_ROLLBACK)
+    void sendApology(Shipped event) {
+    }
+
+    @TransactionalEventListener(condition = "@environment.containsProperty('shop.flag')")
+    void noteFlag(Flagged event) {
     }
 
     @Bean
