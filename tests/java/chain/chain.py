@@ -393,7 +393,7 @@ def check_kills(chain):
 
 def check_lookups(chain):
     """The first service has written in PostgreSQL, which has the even accounts."""
-    for offset, mode, refusal in (3, "", ""), (2, "", "404"), (3, "write", "404"), (3, "forbid", "403"):
+    for offset, mode, refusal in (3, "", ""), (2, "", "404"), (3, "write", "404"), (3, "event", "404"), (3, "forbid", "403"):
         transfer = chain.create_transfer()
         outcome = chain.run(transfer, "last/find", mode, via="lookup", accounts=[transfer.id + offset])
         assert (f"has responded with {refusal}" if refusal else "committed") in outcome, (offset, mode, outcome)

@@ -239,6 +239,8 @@ public class Bank {
             jdbc.queryForList("select id from account where id = -1");
             if (mode.equals("write")) {
                 add(account, null);
+            } else if (mode.equals("event")) {
+                context.publishEvent(new Credited());
             }
             throw new ResponseStatusException(mode.equals("forbid") ? HttpStatus.FORBIDDEN : HttpStatus.NOT_FOUND);
         }

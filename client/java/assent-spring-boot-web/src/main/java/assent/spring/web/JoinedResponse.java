@@ -105,7 +105,7 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
             synchronizations.vote();
         } else if (status == SC_UNAUTHORIZED) {
             joined.decline();
-        } else if (status == SC_NOT_FOUND) {
+        } else if (status == SC_NOT_FOUND && !synchronizations.hasCommitHook()) {
             joined.reportAbsence();
         } else if (AssentPropagation.isRedirect(status)) {
             concludeRedirect(status, synchronizations);

@@ -83,6 +83,10 @@ public final class JoinedSynchronizations implements AutoCloseable {
         }
     }
 
+    boolean hasCommitHook() {
+        return TransactionSynchronizationManager.getSynchronizations().stream().anyMatch(hooks::needsCommit);
+    }
+
     void noteException(Exception error) {
         handlerException = error;
     }
