@@ -69,11 +69,12 @@ static void *node_main(void *data)
     struct node *node = data;
     int fd;
     while ((fd = accept(node->fd, NULL, NULL)) >= 0) {
-        const bool complete = read_request(fd, node->seen, sizeof node->seen);
-        if (complete &&
-            strncmp(node->seen, "GET /livez ", 11) == 0) { /* the probe is not part of the script */
+        char request[sizeof node->seen] = "";
+        const bool complete = read_request(fd, request, sizeof request);
+        if (complete && strncmp(request, "GET /livez ", 11) == 0) { /* the probe is not part of the script */
             answer(fd, &(struct reply){200, "ok"});
         } else if (complete) {
+            memcpy(node->seen, request, sizeof request);
             int i = node->requests < node->scripted ? node->requests : node->scripted - 1;
             if (++node->requests == node->requests_max)
                 shutdown(node->fd, SHUT_RDWR);

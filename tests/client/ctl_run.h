@@ -23,7 +23,7 @@ struct node {
     int scripted;
     int requests;
     int requests_max; /* after so many it refuses connections; 0: no limit */
-    char seen[8192];  /* the last request */
+    char seen[8192];  /* the last request of the script */
 };
 
 /* A socket that listens on `host`; -1: the port is taken. */
