@@ -184,6 +184,7 @@ add_library(assent_node STATIC
     api/request/request_access.c
     api/request/request_large.c
     api/request/request_limits.c
+    api/request/request_list.c
     api/request/request_page.c
     api/request/request_services.c
     api/request/request_step.c

@@ -32,8 +32,6 @@
 #define REMOVED "this node was removed from the cluster: ask another one"
 
 #define BIT(n) (1u << (n))
-/* How often held requests are tried again without any news, and deadlines are looked at. */
-#define REQUEST_TIMER_MS 20
 /* A new leader refuses requests until its first entry is committed, and does not announce that moment.  For
  * the first EAGER_MS of a request, a follower therefore asks again after EAGER_RETRY_MS. */
 #define EAGER_MS       200
@@ -67,7 +65,6 @@ static void request_move(struct request *r, enum request_state to)
 /* ---- answers ---- */
 
 static void start(struct request *r);
-static void unlist(struct requests *rs, struct request *r);
 
 void request_render(struct request *r, const struct codec_node *data)
 {
@@ -82,7 +79,7 @@ static bool render_later(struct request *r)
 {
     if (r->result.size <= REQUEST_RESULT_BYTES_LARGE || !request_render_later(r))
         return false;
-    unlist(r->node->requests, r);
+    requests_remove(r->node->requests, r);
     return true;
 }
 
@@ -178,8 +175,6 @@ static void answer_redirect(struct request *r)
     answer_error(r, ASSENT_NOT_LEADER, nothing);
     r->format->write_redirect(r, address);
 }
-
-static void request_tick(struct request *r);
 
 static void on_archive(void *data, struct assent_bytes result)
 {
@@ -310,8 +305,6 @@ static bool is_repeatable(const struct request *r)
            (r->face != NULL && r->face->repeatable);
 }
 
-static void on_timer(uv_timer_t *timer);
-
 /* Nobody does it now: wait for news, or give up. */
 static void hold(struct request *r)
 {
@@ -320,10 +313,8 @@ static void hold(struct request *r)
     uint64_t waited_ms = uv_now(r->node->loop) - r->started_ms;
     bool give_up =
         r->never_forward || r->node->state != NODE_RUNNING || waited_ms >= r->node->config->hold_ms;
-    uv_timer_t *timer = &r->node->requests->timer;
-    if (!give_up && r->state == REQUEST_FORWARDED && r->status == ASSENT_NO_LEADER && waited_ms < EAGER_MS &&
-        uv_timer_get_due_in(timer) > EAGER_RETRY_MS)
-        uv_timer_start(timer, on_timer, EAGER_RETRY_MS, REQUEST_TIMER_MS);
+    if (!give_up && r->state == REQUEST_FORWARDED && r->status == ASSENT_NO_LEADER && waited_ms < EAGER_MS)
+        requests_advance_timer(r->node->requests, EAGER_RETRY_MS);
     if (!give_up)
         request_move(r, REQUEST_HELD);
     else if (r->uncertain)
@@ -504,7 +495,7 @@ static void start(struct request *r)
 }
 
 /* All control flow after decoding.  Callbacks store what they got and come here. */
-static void request_tick(struct request *r)
+void request_tick(struct request *r)
 {
     switch (r->state) {
     case REQUEST_HELD:
@@ -533,35 +524,11 @@ static void request_tick(struct request *r)
         finish(r);
 }
 
-/* ---- all requests of the node ---- */
-
-/* By age: younger ones may have overtaken it while it was decoded. */
-static void enlist(struct requests *rs, struct request *r)
-{
-    struct request *before = rs->last;
-    while (before != NULL && before->started_ms > r->started_ms)
-        before = before->prev;
-    r->listed = true;
-    r->prev = before;
-    r->next = before != NULL ? before->next : rs->first;
-    *(r->prev ? &r->prev->next : &rs->first) = r;
-    *(r->next ? &r->next->prev : &rs->last) = r;
-    rs->active++;
-}
-
-static void unlist(struct requests *rs, struct request *r)
-{
-    if (!r->listed)
-        return;
-    r->listed = false;
-    *(r->prev ? &r->prev->next : &rs->first) = r->next;
-    *(r->next ? &r->next->prev : &rs->last) = r->prev;
-    rs->active--;
-}
+/* ---- the beginning and the end ---- */
 
 static void finish(struct request *r)
 {
-    unlist(r->node->requests, r);
+    requests_remove(r->node->requests, r);
     if (!r->response.placed) {
         r->response.placed = true;
         r->response.index = r->index > 0 ? r->index : r->node->applied_index;
@@ -587,7 +554,7 @@ void request_rendered(struct request *r)
 }
 
 /* Its time is over, whatever it waits for. */
-static void abandon(struct request *r, int code)
+void request_abandon(struct request *r, int code)
 {
     bool under_way = r->state == REQUEST_CALLING || r->state == REQUEST_FORWARDED;
     if (r->state == REQUEST_FORWARDED) {
@@ -620,73 +587,9 @@ void request_seen(struct event_watch *w, bool lost)
         request_resume(r);
 }
 
-/* Whose patience is over looks by itself. */
-static void watches_end(struct requests *rs, uint64_t now_ms)
-{
-    for (struct request *r = rs->first, *next; r != NULL && rs->watching > 0; r = next) {
-        next = r->next; /* a tick may end `r`, never another request */
-        if (r->state == REQUEST_WATCHING && now_ms >= r->watch_until_ms)
-            request_tick(r);
-    }
-}
-
-static void on_timer(uv_timer_t *timer)
-{
-    struct requests *rs = timer->data;
-    uint64_t now_ms = uv_now(rs->node->loop), limit_ms = rs->node->config->request_timeout_ms;
-    while (rs->first != NULL && now_ms - rs->first->started_ms >= limit_ms)
-        abandon(rs->first, ASSENT_TIMEOUT);
-    if (rs->held > 0)
-        requests_wake(rs);
-    if (rs->watching > 0)
-        watches_end(rs, now_ms);
-    if (rs->active == 0)
-        uv_timer_stop(&rs->timer);
-}
-
-void requests_init(struct requests *rs, struct node *node)
-{
-    *rs = (struct requests){.node = node};
-    codec_writer_init(&rs->writer);
-    codec_arena_init(&rs->arena);
-    uv_timer_init(node->loop, &rs->timer);
-    rs->timer.data = rs;
-    worker_init(&rs->worker, node->loop);
-    archive_reader_init(&rs->archive, node);
-}
-
-void requests_close(struct requests *rs)
-{
-    archive_reader_close(&rs->archive);
-    worker_close(&rs->worker);
-    assert(rs->active == 0);
-    codec_writer_close(&rs->writer);
-    codec_arena_close(&rs->arena);
-    uv_close((uv_handle_t *)&rs->timer, NULL);
-}
-
-void requests_wake(struct requests *rs)
-{
-    for (struct request *r = rs->first, *next; r != NULL && rs->held > 0; r = next) {
-        next = r->next; /* a tick may end `r`, never another request */
-        if (r->state == REQUEST_HELD)
-            request_tick(r);
-    }
-}
-
-void requests_shutdown(struct requests *rs)
-{
-    worker_stop(&rs->worker); /* what it had joins the list, or is answered */
-    while (rs->first != NULL)
-        abandon(rs->first, ASSENT_SHUTDOWN);
-}
-
 void request_begin(struct request *r)
 {
-    struct requests *rs = r->node->requests;
-    enlist(rs, r);
-    if (!uv_is_active((uv_handle_t *)&rs->timer))
-        uv_timer_start(&rs->timer, on_timer, REQUEST_TIMER_MS, REQUEST_TIMER_MS);
+    requests_add(r->node->requests, r);
     if (r->face != NULL && r->face->begun != NULL)
         r->face->begun(r);
     request_tick(r);

@@ -8,6 +8,19 @@
 
 static const struct assent_bytes nothing = {NULL, 0};
 
+/* ---- request.c ---- */
+
+void request_tick(struct request *r);
+void request_abandon(struct request *r, int code);
+
+/* ---- request_list.c ---- */
+
+void requests_add(struct requests *rs, struct request *r);
+/* Does nothing if the request is not in the list. */
+void requests_remove(struct requests *rs, struct request *r);
+/* Retry the held requests after so long at the latest. */
+void requests_advance_timer(struct requests *rs, uint64_t due_in_ms);
+
 /* ---- request_step.c ---- */
 
 /* Seal the command in the next form that an earlier attempt may have had: with the previous key, or with
