@@ -45,7 +45,7 @@ int call_form_open(struct call_form *f, const struct call_form_options *options,
 void call_form_close(struct call_form *f);
 /* Add a header that is not there yet. */
 void call_form_header(struct call_form *f, struct assent_bytes name, struct assent_bytes value);
-/* Open `text` if it is sealed; `out` has room for it.  False: a sentence in `why`. */
+/* Open `text` if it is sealed; `out` has room for it.  False: a sentence in `why`, whose size may be 0. */
 bool call_unseal(const struct seal *seal, struct assent_bytes ns, struct assent_bytes *text, uint8_t *out,
                  char *why, size_t why_size);
 

@@ -89,13 +89,12 @@ static int inspect_branch(struct commit_check *check, struct sm_work *work)
 {
     struct node *node = check->node;
     uint8_t *payload = malloc(work->payload.size + 1);
-    char why[1];
     if (payload == NULL)
         return ASSENT_NOMEM;
     struct assent_bytes ns;
     (void)sm_work_xid(work, &ns);
     /* Without its key, the inspection fails like one of an unreachable database. */
-    (void)call_unseal(node->seal, ns, &work->payload, payload, why, sizeof why);
+    (void)call_unseal(node->seal, ns, &work->payload, payload, NULL, 0);
     snprintf(check->branch, sizeof check->branch, "branch %.*s at %.*s", (int)work->branch.size,
              (const char *)work->branch.base, (int)work->url.size, (const char *)work->url.base);
     check->request = databases_inspect(node->databases, work, TIMEOUT_MS, on_inspected, check);
