@@ -185,7 +185,7 @@ static enum exit_code count_archive(const struct ctl *ctl, struct counts *c)
     const enum exit_code code = failed ? show_failure(ctl, &a) : EXIT_DONE;
     const char *former = json_string_value(json_object_get(a.data, "former"));
     if (former != NULL)
-        show_error("the disabled archive (%s) is not counted: keep its keys", former);
+        show_error("the disabled archive (%s) is not counted, nor any before it: keep their keys", former);
     c->with_archive = json_is_true(json_object_get(a.data, "enabled"));
     json_array_foreach(json_object_get(a.data, "keys"), i, row)
         count(c, (uint64_t)json_integer_value(json_object_get(row, "key")),
