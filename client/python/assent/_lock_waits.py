@@ -3,7 +3,8 @@
 That request is prepared, and keeps its locks until the caller commits, which waits for this request.  Neither the
 database nor the cluster sees the complete cycle.  While a request is slow, it is therefore watched from a second
 connection, but only if the cluster knows a prepared relative, or one of its callers is a block of this process.
-A step likewise waits in vain for the transaction or step that has called it.
+A step likewise waits in vain for the transaction or step that has called it, and a request for another transaction
+that waits for this one (see _deadlocks.py).
 
 A synchronous session in an async handler closes a similar cycle: it stops the event loop, which the request that holds
 the lock needs in order to respond.
@@ -14,14 +15,17 @@ import base64
 import contextlib
 import functools
 import threading
+import time
 import weakref
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from ._blocking import is_blocking, run
 from ._database import Database
+from ._deadlocks import WaitReport
 from ._foreign import query, read_error_code
 from ._local import Local
+from ._mysql import XA_FORMAT
 from ._postgresql import PostgreSql
 from ._savepoints import UNUSABLE_TABLE
 from ._scope import Scope, current, log, outside
@@ -32,11 +36,16 @@ if TYPE_CHECKING:
 
 FIRST_PAUSE_SECONDS = 0.2
 PAUSE_SECONDS_MAX = 2.0
-# Without the privilege to see lock waits, a statement counts as blocked after this time.
+# Without the privilege to see lock waits, a statement counts as blocked after this time.  So does one behind a schema
+# change, which may give up by itself.
 BLOCKED_SECONDS = 5
 DEADLOCK = (
     "deadlock: the request waits for a lock at {} that an earlier request of the same transaction holds until the "
-    "commit; change a row in one request only"
+    "commit, or behind a schema change that waits for it; change a row in one request only"
+)
+CYCLE = (
+    "deadlock: the request waits for a lock at {} of another transaction, which waits for this one; repeat the "
+    "transaction, and change rows in the same order everywhere"
 )
 HELD_BY_CALLER = (
     "deadlock: the request waits for a lock at {} that one of its callers holds until the commit; change a row in one "
@@ -64,24 +73,40 @@ unanswered: "dict[LockWatch, asyncio.AbstractEventLoop]" = {}
 statement_scopes: dict[int, Scope] = {}
 
 
+def read_gtrid(gid: str) -> str:
+    """PostgreSQL's drivers write an XA identifier as its format and its two parts in Base64."""
+    parts = gid.split("_")
+    if len(parts) == 3 and parts[0] == str(XA_FORMAT):
+        return base64.b64decode(parts[1]).decode(errors="replace")
+    return gid.rpartition(":")[0]
+
+
 class PostgreSqlWaiter:
     SESSION = "select pg_backend_pid() where ?::int = 0"  # with a value, so that asyncpg returns the row
-    # A session may also be queued behind another that waits for the prepared branch.
+    # A session may also be queued behind another that waits for the prepared branch.  The locks of that branch have no
+    # process, and one of them is on its transaction id.
     HOLDERS = """
-        with recursive waiting (pid) as (select {} union select unnest(pg_blocking_pids(pid)) from waiting)
-        select pid, coalesce(gid, '') from waiting left join (pg_catalog.pg_locks l
-        join pg_catalog.pg_prepared_xacts p on p.transaction = l.transactionid and not l.granted) using (pid)
+        with recursive waiting (pid) as (select {} union select unnest(pg_blocking_pids(pid)) from waiting),
+        locks as (select *, (locktype, database, relation, page, tuple, transactionid, classid, objid, objsubid)::text
+            as object from pg_catalog.pg_locks)
+        select waiting.pid, gid, wanted.locktype = 'relation' from waiting left join (locks wanted
+        join locks held on held.object = wanted.object and held.pid is null and not wanted.granted
+        join locks own on own.virtualtransaction = held.virtualtransaction
+        join pg_catalog.pg_prepared_xacts on transaction = own.transactionid
+        ) on wanted.pid = waiting.pid and 0 = any (pg_blocking_pids(waiting.pid))
     """
 
     def __init__(self, session: int) -> None:
         self.session = session
+        self.blockers: list[set[str]] = []
+        self._table_waits: dict[str, float] = {}  # by prepared id: since when
 
     def is_blocked(self, connection: Any, relatives: set[str], sessions: set[int]) -> bool:
-        names = {
-            name for gtrid in relatives for name in (f"{gtrid}:", f"_{base64.b64encode(gtrid.encode()).decode()}_")
-        }
-        holders = query(connection, self.HOLDERS.format(self.session))
-        return any(pid in sessions or any(name in gid for name in names) for pid, gid in holders)
+        holders, now = query(connection, self.HOLDERS.format(self.session)), time.monotonic()
+        waits = self._table_waits = {gid: self._table_waits.get(gid, now) for _, gid, is_table in holders if is_table}
+        gids = {gid for _, gid, _ in holders if gid and (gid not in waits or now - waits[gid] >= BLOCKED_SECONDS)}
+        self.blockers = [{read_gtrid(gid)} for gid in gids]
+        return any(pid in sessions for pid, _, _ in holders) or any(one <= relatives for one in self.blockers)
 
     def is_held_by(self, connection: Any, sessions: set[int]) -> bool:
         return self.is_blocked(connection, set(), sessions - {self.session})
@@ -103,38 +128,44 @@ class MySqlWaiter:
         where waiter.trx_mysql_thread_id = {}
     """
     MYSQL_HOLDERS = """
-        select holder.trx_mysql_thread_id from performance_schema.data_lock_waits
+        select holder.trx_id, holder.trx_mysql_thread_id from performance_schema.data_lock_waits
         join information_schema.innodb_trx waiter on waiter.trx_id = requesting_engine_transaction_id
         join information_schema.innodb_trx holder on holder.trx_id = blocking_engine_transaction_id
         where waiter.trx_mysql_thread_id = {}
     """
     # No privilege is needed for these, but they do not prove that this statement is the one that waits.
-    SLOW = "select 0, 0 from information_schema.processlist where id = {} and command = 'Query' and time >= {}"
+    SLOW = "select 1 from information_schema.processlist where id = {} and command = 'Query' and time >= {}"
     WAITS = "show global status like 'Innodb_row_lock_current_waits'"
-    UNAVAILABLE = (1109, 1227)  # MySQL has no such table; the account lacks PROCESS
+    UNAVAILABLE = (1109, 1227, *UNUSABLE_TABLE)  # the server has no such table; the account lacks a privilege
 
     def __init__(self, session: int) -> None:
         self.session = session
+        self.blockers: list[set[str]] = []
         self._holders: set[object] = set()
         self._suspects: set[str] = set()
 
-    def _list_holders(self, connection: Any) -> dict[object, int]:
-        """By transaction, the session.  A prepared one has the session 0 once that has ended."""
-        try:
-            rows = query(connection, self.HOLDERS.format(self.session))
-        except Exception as error:
-            if read_error_code(error) not in self.UNAVAILABLE:
-                raise
-            has_waits = int(query(connection, self.WAITS)[0][1]) > 0
-            rows = query(connection, self.SLOW.format(self.session, BLOCKED_SECONDS)) if has_waits else []
-        return {row[0]: row[1] for row in rows}
+    def _list_holders(self, connection: Any) -> dict[object, int] | None:
+        """By transaction, the session.  A prepared one has the session 0 once that has ended.  None: not visible."""
+        for sql in self.HOLDERS, self.MYSQL_HOLDERS:
+            try:
+                return {row[0]: row[1] for row in query(connection, sql.format(self.session))}
+            except Exception as error:
+                if read_error_code(error) not in self.UNAVAILABLE:
+                    raise
+        return None
+
+    def _guess_holders(self, connection: Any) -> dict[object, int]:
+        has_waits = int(query(connection, self.WAITS)[0][1]) > 0
+        return {0: 0} if has_waits and query(connection, self.SLOW.format(self.session, BLOCKED_SECONDS)) else {}
 
     def is_blocked(self, connection: Any, relatives: set[str], sessions: set[int]) -> bool:
-        found = self._list_holders(connection)
+        known = self._list_holders(connection)
+        found = self._guess_holders(connection) if known is None else known
         if sessions & set(found.values()) or (sessions and 0 in found):  # the second: the server does not say
             return True
         holders = {holder for holder, session in found.items() if session == 0}
         is_same_wait = bool(holders & self._holders)
+        self.blockers = [self._suspects] if is_same_wait and known else []
         if is_same_wait and self._suspects and self._suspects <= relatives:
             return True
         prepared = {
@@ -146,18 +177,13 @@ class MySqlWaiter:
 
     def is_held_by(self, connection: Any, sessions: set[int]) -> bool:
         """Only if the server says so, because the statement may as well be waiting for another transaction."""
-        for sql in self.HOLDERS, self.MYSQL_HOLDERS:
-            try:
-                return any(row[-1] in sessions for row in query(connection, sql.format(self.session)))
-            except Exception as error:
-                if read_error_code(error) not in (*self.UNAVAILABLE, *UNUSABLE_TABLE):
-                    raise
-        return False
+        return not sessions.isdisjoint((self._list_holders(connection) or {}).values())
 
     def cancel(self, connection: Any) -> None:
         query(connection, f"kill query {self.session}")
 
 
+# `blockers` is the result of the last is_blocked(): the statement waits for one gtrid of each set.
 Waiter = PostgreSqlWaiter | MySqlWaiter
 
 
@@ -253,6 +279,7 @@ class LockWatch(Watch):
         self._transport = transport
         self._xid = xid
         self._root = ""
+        self._report = WaitReport(transport)
         self._parents: dict[str, str] = {}  # by xid
         self._gtrids: dict[str, set[str]] = {}  # the same
         self._loop_thread = 0
@@ -306,3 +333,6 @@ class LockWatch(Watch):
                 sessions = {session for _, session in stopped}
                 is_blocked = functools.partial(waiter.is_blocked, relatives=relatives | gtrids, sessions=sessions)
                 await local.run_aside(functools.partial(self._end_wait, cause, waiter, is_blocked))
+            if relatives and (others := await self._report.find_deadlock(self._root, relatives, waiter.blockers)):
+                is_blocked = functools.partial(waiter.is_blocked, relatives=relatives | others, sessions=set())
+                await local.run_aside(functools.partial(self._end_wait, CYCLE.format(resource), waiter, is_blocked))

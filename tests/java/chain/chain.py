@@ -23,6 +23,7 @@ KEY = "k" * 32
 HEADER, CLUSTER_HEADER = "Assent-Transaction", "Assent-Cluster"
 COMMITTED, UNCHANGED = (-3, 1, 1, 1), (0, 0, 0, 0)
 TRANSFERS_MAX = 300
+NO_ACCOUNT = -2  # even, and so at PostgreSQL
 # The cluster waits this long for a dead first service.
 TIMEOUT_S = 10
 
@@ -312,6 +313,40 @@ def check_locks(chain):
         assert [changes[offset] for changes in chain.read_changes(holder, late, waiter)] == [2, 0, 1]
 
 
+def check_deadlocks(chain):
+    """Two transfers change two accounts in opposite orders, in one database or in both.  Exactly one of them fails."""
+    for offsets in (2, 2), (3, 3), (2, 3):
+        accounts, pair, runs = [chain.create_transfer().id + offset for offset in offsets], [], []
+        owners = [chain.transfers[account - offset] for account, offset in zip(accounts, offsets)]
+        for order in accounts, accounts[::-1]:
+            pair.append(chain.create_transfer("after first calls last"))
+            runs.append(chain.threads.submit(chain.run, pair[-1], to="last/add", accounts=order, timeout=40))
+            until(lambda: pair[-1].is_stopped, "the transfer has prepared a branch")
+        for transfer in pair:
+            transfer.released.set()
+        outcomes = [run.result() for run in runs]
+        assert outcomes.count("committed") == 1 and "another transaction, which waits for this one" in str(outcomes), outcomes
+        chain.await_end()
+        assert [changes[0] for changes in chain.read_changes(*pair)] == [-3 if one == "committed" else 0 for one in outcomes]
+        assert [changes[offset] for changes, offset in zip(chain.read_changes(*owners), offsets)] == [1, 1]
+
+
+def check_migrations(chain):
+    """A second request waits behind a schema change, which waits for the first.  It fails unless the migration gives up."""
+    for lock_timeout, expected in ("0", "waits behind a schema change"), ("2s", "committed"):
+        transfer = chain.create_transfer("after first calls last")
+        run = chain.threads.submit(chain.run, transfer, to="last/add", accounts=[transfer.id + 2, NO_ACCOUNT], timeout=40)
+        until(lambda: transfer.is_stopped, "the transfer has prepared a branch")
+        sql = f"set lock_timeout = '{lock_timeout}'; alter table account alter balance drop default"
+        migration = chain.threads.submit(chain.servers.psql, sql)
+        until(lambda: migration.done() or chain.servers.psql("select 1 from pg_locks where not granted"), "the migration waits")
+        transfer.released.set()
+        assert expected in run.result(), run.result()
+        assert (migration.exception() is None) == (lock_timeout == "0"), migration.exception()
+        chain.await_end()
+        assert chain.read_changes(transfer) == [(-3, 0, 1, 0) if expected == "committed" else UNCHANGED]
+
+
 def check_headers(chain):
     """A header serves one request, once, and only before the decision."""
     def repeat(suffix="", edit=lambda header: header):
@@ -409,8 +444,8 @@ def run_chain(servers, java, environment):
         try:
             chain.start(*NAMES)
             failed = []
-            for check in (check_outcomes, check_lost_interceptors, check_calls, check_required, check_locks, check_headers,
-                          check_lookups, check_clusters, check_kills):
+            for check in (check_outcomes, check_lost_interceptors, check_calls, check_required, check_locks, check_deadlocks,
+                          check_migrations, check_headers, check_lookups, check_clusters, check_kills):
                 try:
                     check(chain)
                 except AssertionError:  # the others still run, since the services are slow to start

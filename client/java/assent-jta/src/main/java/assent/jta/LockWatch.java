@@ -12,6 +12,7 @@ import java.time.Duration;
 import java.util.Base64;
 import java.util.HashMap;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
@@ -26,15 +27,20 @@ import javax.sql.XADataSource;
 /**
  * Detects a deadlock that no database can see: a statement waits for a lock of a branch that an earlier request of the same
  * transaction has prepared, and that branch ends only after the statement; or it waits for a lock of a caller in this process,
- * such as the transaction that a step has suspended. Each instance watches one statement.
+ * such as the transaction that a step has suspended; or for another transaction that waits for its own (see {@link WaitReport}).
+ * Each instance watches one statement.
  */
 final class LockWatch implements AutoCloseable {
     private static final Duration FIRST_POLL = Duration.ofMillis(250);
     private static final long PAUSE_MS_MAX = 4000;
+    /** Most waits end sooner, and then cost no command. */
+    private static final long REPORT_AFTER_MS = 1000;
+    /** A schema change in front of the statement may give up by itself. */
+    private static final long TABLE_WAIT_MS = 4000;
     /** A prepared transaction holds its locks without a process. The statement may wait behind others that wait for it. */
     private static final String POSTGRESQL_BLOCKERS = "with recursive waiter (pid) as (select ?::int union "
             + "select unnest(pg_catalog.pg_blocking_pids(pid)) from waiter where pid <> 0), "
-            + "locks as materialized (select pid, granted, virtualtransaction, transactionid, "
+            + "locks as materialized (select pid, granted, locktype, virtualtransaction, transactionid, "
             + "row(locktype, database, relation, page, tuple, transactionid, classid, objid, objsubid)::text object "
             + "from pg_catalog.pg_locks) "
             + "select gid from waiter join locks wanted on wanted.pid = waiter.pid and not wanted.granted "
@@ -63,6 +69,7 @@ final class LockWatch implements AutoCloseable {
     private final boolean isStep;
     private final CountDownLatch ended = new CountDownLatch(1);
     private final Future<?> timer;
+    private final WaitReport report;
     private XAConnection link;
     private Connection probe;
     /** MariaDB: the blocking transactions of the last poll, and the branches that have been prepared as long as they. */
@@ -74,6 +81,7 @@ final class LockWatch implements AutoCloseable {
         LocalStep step = own.step();
         Completion completion = request == null ? own : request.completion;
         this.client = jta.client();
+        this.report = new WaitReport(client);
         this.database = database;
         this.lease = lease;
         this.xid = step != null && request == null ? (step.caller().completion.simulation() == null ? step.owner() : null)
@@ -100,7 +108,7 @@ final class LockWatch implements AutoCloseable {
             String cause = null;
             try {
                 for (long pause = FIRST_POLL.toMillis(); cause == null; pause = Math.min(2 * pause, PAUSE_MS_MAX)) {
-                    cause = findDeadlock();
+                    cause = findDeadlock(pause); // the earlier pauses add up to the next one
                     if (cause == null && ended.await(pause, TimeUnit.MILLISECONDS)) {
                         return;
                     }
@@ -118,8 +126,8 @@ final class LockWatch implements AutoCloseable {
         }
     }
 
-    /** Returns its cause, or null. */
-    private String findDeadlock() throws SQLException {
+    /** Returns its cause, or null. The statement has run for at least {@code waitedMs}. */
+    private String findDeadlock(long waitedMs) throws SQLException {
         if (isBlockedBy(suspended)) {
             return isStep ? "a step needs a lock that its caller holds. A step runs in its own database transaction, so its "
                     + "caller must not lock or change the same rows" : "a method with REQUIRES_NEW needs a lock that its joined "
@@ -131,10 +139,18 @@ final class LockWatch implements AutoCloseable {
         JsonNode tree = fetchTree(xid);
         String root = tree.path("root").asText(xid);
         JsonNode nodes = (root.equals(xid) ? tree : fetchTree(root)).path("nodes");
-        String holder = isBlockedBy(listCallers(nodes)) ? "one of its callers"
-                : isBlockedByRelative(listRelatives(nodes)) ? "an earlier request of the same transaction" : null;
-        return holder == null ? null
-                : "a statement needs a lock that " + holder + " holds until the end. Change a row in one request only";
+        if (isBlockedBy(listCallers(nodes))) {
+            return "a statement needs a lock that one of its callers holds until the end. Change a row in one request only";
+        }
+        Set<String> relatives = listRelatives(nodes);
+        List<Set<String>> branches = relatives.isEmpty() ? List.of() : listBlockingBranches(waitedMs);
+        if (branches.stream().anyMatch(relatives::containsAll)) {
+            return "a statement needs a lock that an earlier request of the same transaction holds until the end, or waits "
+                    + "behind a schema change that needs it. Change a row in one request only";
+        }
+        return waitedMs < REPORT_AFTER_MS || !report.closesCycle(root, relatives, branches) ? null
+                : "a statement needs a lock of another transaction, which waits for this one. Repeat the transaction, and change "
+                + "rows in the same order everywhere";
     }
 
     private boolean isBlockedBy(Set<Long> sessions) throws SQLException {
@@ -151,27 +167,24 @@ final class LockWatch implements AutoCloseable {
                 .map(Pool.Lease::serverId).filter(id -> id != 0 && id != lease.serverId()).collect(Collectors.toSet());
     }
 
-    private boolean isBlockedByRelative(Set<String> relatives) throws SQLException {
-        if (relatives.isEmpty()) {
-            return false;
-        }
+    /** The statement waits for one prepared id of each set. */
+    private List<Set<String>> listBlockingBranches(long waitedMs) throws SQLException {
         if (lease.isPostgresql()) {
-            return listBlockers(POSTGRESQL_BLOCKERS).stream().map(LockWatch::decodeGid).anyMatch(relatives::contains);
+            return listBlockers(POSTGRESQL_BLOCKERS + (waitedMs < TABLE_WAIT_MS ? " and wanted.locktype <> 'relation'" : ""))
+                    .stream().map(gid -> Set.of(decodeGid(gid))).toList();
         }
         // MariaDB does not say which branch a transaction is. One that still blocks was in every earlier list of branches.
         // A prepared transaction whose session has ended has no thread.
         Set<String> current = listBlockers(composeInnodbQuery("trx_id") + " and holder.trx_mysql_thread_id = 0");
         boolean persists = !current.isEmpty() && blockers.containsAll(current);
-        if (persists && !candidates.isEmpty() && relatives.containsAll(candidates)) {
-            return true;
-        }
+        List<Set<String>> branches = persists && !candidates.isEmpty() ? List.of(candidates) : List.of();
         Set<String> prepared = listMariadbBranches();
         if (persists) {
             prepared.retainAll(candidates);
         }
         blockers = current;
         candidates = prepared;
-        return false;
+        return branches;
     }
 
     /** The prepared ids of the branches with which other requests of the outermost transaction have voted. */
