@@ -95,7 +95,7 @@ def test_a_middleware_that_replays_a_response_is_logged(caller, service, caplog,
     for report in "", "logged":
         with expect_report(report, "has reached no handler", caplog), caller.debit():
             assert caller.http.post("/hook").status_code == 200
-        monkeypatch.setattr("assent._asgi.call_router", lambda _, *request: service.respond(200)(*request))
+        monkeypatch.setattr("starlette.routing.Router.__call__", lambda _, *request: service.respond(200)(*request))
 
 
 @pytest.mark.parametrize("library", ["httpx", "async", "requests"])

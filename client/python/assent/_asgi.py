@@ -4,7 +4,7 @@ import contextlib
 import functools
 import sys
 import traceback
-from collections.abc import Coroutine, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import Any
 
 import anyio
@@ -15,16 +15,16 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Router
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from ._blocking import await_to_end, run
+from ._blocking import await_to_end, identify_caller, run
 from ._call import Request, read_asgi_target
 from ._client import AsyncClient, Client
-from ._early_effects import watch_tasks
+from ._early_effects import run_tasks
 from ._error_responses import watch_request
 from ._errors import Refused
 from ._handler import FinalResponse
 from ._handler_scope import get_handler_scope, watch_asgi_call
 from ._joined import JoinedRequest, Stack, record_exception
-from ._late_tasks import get_caller
+from ._methods import replace_method
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, Key, RequiredPaths, read_keys
 from ._scope import Scope as RequestScope
 from ._scope import Strict, Surroundings, check_strict, current, enter_scope, install_hooks
@@ -36,9 +36,9 @@ EXCEPTION_HANDLERS = "starlette.exception_handlers"
 JOINED = "assent.joined"  # in an ASGI scope
 
 
-def read_request(scope: Scope, body: bytes) -> Request:
-    prefix = scope.get("app_root_path", scope.get("root_path", ""))
-    return Request(scope["method"], read_asgi_target(scope), Headers(scope=scope), body, prefix=prefix)
+def read_request(scope: Scope, body: bytes, **fields: Any) -> Request:
+    prefix = scope.get("app_root_path", scope.get("root_path", ""))  # without the path of a mount
+    return Request(scope["method"], read_asgi_target(scope), Headers(scope=scope), body, prefix=prefix, **fields)
 
 
 def read_engines(engines: Any) -> dict[str, Any]:
@@ -61,15 +61,11 @@ class RecordingHandlers(dict[Any, Any]):
         return super().get(key, default)
 
 
-call_router = Router.__call__
-
-
-@functools.wraps(call_router)
-async def route_request(router: Router, scope: Scope, receive: Receive, send: Send) -> None:
+async def route_request(call: Callable[..., Any], router: Router, scope: Scope, receive: Receive, send: Send) -> None:
     if EXCEPTION_HANDLERS in scope and (joined := current.get()) is not None and joined.is_joined:
         scope[EXCEPTION_HANDLERS] = tuple(map(RecordingHandlers, scope[EXCEPTION_HANDLERS]))
     try:
-        await call_router(router, scope, receive, send)
+        await call(router, scope, receive, send)
     except Exception as error:  # such as its own 404, for which a middleware has the original handlers
         record_exception(error)
         raise
@@ -81,14 +77,12 @@ async def fail_startup(receive: Receive, send: Send, error: Exception) -> None:
     await send({"type": "lifespan.startup.failed", "message": f"assent: {error}"})
 
 
-call_application = Starlette.__call__
-
-
-@functools.wraps(call_application)
-async def start_application(app: Starlette, scope: Scope, receive: Receive, send: Send) -> None:
+async def start_application(
+    call: Callable[..., Any], app: Starlette, scope: Scope, receive: Receive, send: Send
+) -> None:
     """Starlette constructs its middleware at its first call."""
     try:
-        await call_application(app, scope, receive, send)
+        await call(app, scope, receive, send)
     except Exception as error:
         if scope["type"] == "lifespan" and app.middleware_stack is None:
             added: list[Any] = app.user_middleware
@@ -98,9 +92,19 @@ async def start_application(app: Starlette, scope: Scope, receive: Receive, send
         raise
 
 
-watch_tasks(BackgroundTasks)
-Router.__call__ = route_request  # type: ignore[method-assign,assignment]
-Starlette.__call__ = start_application  # type: ignore[method-assign,assignment]
+def replace_call(kind: Any, replacement: Callable[..., Any]) -> None:
+    """Unlike `replace_method()`, it keeps the parameters: uvicorn takes what it can call without any for a factory."""
+
+    @functools.wraps(original := kind.__call__)
+    async def call(self: Any, scope: Scope, receive: Receive, send: Send) -> None:
+        await replacement(original, self, scope, receive, send)
+
+    kind.__call__ = call
+
+
+replace_method(BackgroundTasks, "__call__", run_tasks)
+replace_call(Router, route_request)
+replace_call(Starlette, start_application)
 
 
 async def serve_alone(app: ASGIApp, scope: Scope, receive: Receive, send: Send, refuses_all: bool = False) -> None:
@@ -273,7 +277,7 @@ class JoinMiddleware:
                 await self._app(scope, receive, keep)
             finally:
                 if joined.tx is not None:  # another thread may end it
-                    joined.tx._callers.discard(get_caller())
+                    joined.tx._callers.discard(identify_caller())
             start: Message = next((message for message in messages if "status" in message), {"status": 500})
             location = Headers(raw=list(start.get("headers", ()))).get("location", "")
             route = getattr(scope.get("route"), "path", "without a route" if "endpoint" in scope else "")

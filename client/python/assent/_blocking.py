@@ -54,6 +54,10 @@ def is_in_event_loop() -> bool:
     return True
 
 
+def identify_caller() -> object:
+    return (is_in_event_loop() and asyncio.current_task()) or threading.current_thread()
+
+
 async def resolve(result: Any) -> Any:
     """Return the result of a call to either kind of library."""
     return await result if hasattr(type(result), "__await__") else result

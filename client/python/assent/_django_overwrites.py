@@ -14,6 +14,7 @@ from django.db.models.signals import pre_save
 from ._call_sites import early_loads
 from ._handler_scope import HandlerScope
 from ._local import find_overwrites
+from ._methods import replace_method
 from ._overwrites import ROWS_MAX, RowKey, is_comparable
 from ._scope import Block, current, warn_once
 
@@ -24,7 +25,6 @@ REUSED = (
 # By the state of an object that precedes the block which has last saved it: that block, and the object's numbers.
 saved: weakref.WeakKeyDictionary[object, tuple[Block, dict[str, object]]] = weakref.WeakKeyDictionary()
 load_instance = vars(Model)["from_db"].__func__
-update_in_bulk = QuerySet.bulk_update
 
 
 def copy_values(model: Any, names: Sequence[str], values: Sequence[object]) -> tuple[RowKey, dict[str, object]]:
@@ -92,17 +92,16 @@ def check_save(sender: Any, instance: Any, using: str, update_fields: Collection
         overwrites.compare(connections[using], key, [loaded[name] for name in names], read_row)
 
 
-@functools.wraps(update_in_bulk)
-def bulk_update(rows: Any, objs: Iterable[Any], fields: Iterable[str], *args: Any, **options: Any) -> Any:
+def bulk_update(update: Any, rows: Any, objs: Iterable[Any], fields: Iterable[str], *args: Any, **options: Any) -> Any:
     """It sends no signal."""
     if current.get() is not None:
         objs, fields = tuple(objs), tuple(fields)
         alias = rows._db or router.db_for_write(rows.model, **rows._hints)
         for instance in objs:
             check_save(rows.model, instance, alias, fields)
-    return update_in_bulk(rows, objs, fields, *args, **options)
+    return update(rows, objs, fields, *args, **options)
 
 
-QuerySet.bulk_update = bulk_update
+replace_method(QuerySet, "bulk_update", bulk_update)
 Model.from_db = classmethod(from_db)  # type: ignore[arg-type]
 pre_save.connect(check_save)

@@ -66,15 +66,10 @@ def measure_work(block: Block) -> tuple[int, int]:
     return len(block.effects[-1]), sum(member.local.transactions for member in (block.tx._members if block.tx else ()))
 
 
-def watch_tasks(kind: Any) -> None:
-    """For a class of background tasks.  They precede the vote, which is right only if they use the transaction."""
-
-    @functools.wraps(original := kind.__call__)
-    async def run_tasks(tasks: Any) -> None:  # not replace_method(): Starlette asks whether it is a coroutine function
-        block = current.get()
-        before = isinstance(block, Block) and tasks.tasks and has_deferred_changes(block) and measure_work(block)
-        await original(tasks)
-        if isinstance(block, Block) and before and before == measure_work(block) and not block.has_declared_work:
-            warn_or_refuse(block, EARLY.format("runs a background task"))
-
-    kind.__call__ = run_tasks
+async def run_tasks(run: Callable[..., Any], tasks: Any) -> None:
+    """Background tasks precede the vote, which is right only if they use the transaction."""
+    block = current.get()
+    before = isinstance(block, Block) and tasks.tasks and has_deferred_changes(block) and measure_work(block)
+    await run(tasks)
+    if isinstance(block, Block) and before and before == measure_work(block) and not block.has_declared_work:
+        warn_or_refuse(block, EARLY.format("runs a background task"))

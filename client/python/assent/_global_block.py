@@ -6,13 +6,13 @@ import time
 from collections.abc import AsyncIterator, Mapping
 from typing import Any, TypeVar
 
-from ._blocking import is_blocking
+from ._blocking import identify_caller, is_blocking
 from ._database import NO_COMMIT
 from ._enclosing import check_enclosing_transactions, check_inner_block
 from ._error_responses import RAISED_SUCCESS, find_outcome, read_status
 from ._errors import Error, OutcomeUnknown
 from ._hook_threads import start_hooks
-from ._late_tasks import WORKER, get_caller, is_worker
+from ._late_tasks import WORKER, is_worker
 from ._requests import COMMITTED
 from ._scope import SERVICES, background, check_strict, current, log, warn_once
 from ._state import await_descendants, await_end
@@ -122,7 +122,7 @@ async def run_global(
                 from ._django_hooks import watch_enclosing_atomics
 
                 watch_enclosing_atomics()
-        callers, tx._callers = tx._callers.copy() - {get_caller()}, set()
+        callers, tx._callers = tx._callers.copy() - {identify_caller()}, set()
         if not tx._unvoted and any(is_worker(one, tx) for one in callers):  # a call in progress gets its own error
             warn_once(WORKER)
         if outer is not None and tx._escape:

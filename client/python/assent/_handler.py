@@ -17,12 +17,11 @@ import functools
 import inspect
 import json
 import sys
-import threading
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from types import CodeType
 from typing import Any, Literal, NamedTuple
 
-from ._blocking import is_blocking, run
+from ._blocking import identify_caller, is_blocking, run
 from ._error_responses import read_status
 from ._handler_scope import View, find_handler_scope, watch_call
 from ._scope import Block, current, enter_scope, log, warn_once
@@ -123,13 +122,6 @@ def is_left_by_return() -> bool:
     ):
         frame = frame.f_back
     return is_exit_of_return(frame.f_code, frame.f_lasti)
-
-
-def identify_caller() -> object:
-    try:
-        return asyncio.current_task() or threading.get_ident()
-    except RuntimeError:
-        return threading.get_ident()
 
 
 class HeldBlock(NamedTuple):

@@ -6,14 +6,15 @@ This module replaces `Engine.connect` when it is imported.
 """
 
 import contextlib
-import functools
 import sys
+from collections.abc import Callable
 from typing import Any
 
 from sqlalchemy import Connection, Engine, event
 from sqlalchemy.orm import Session, SessionTransaction
 
 from ._joined_sessions import RESUMES, Binding, find_binding
+from ._methods import name_calling_module, replace_method
 from ._scope import REMEDY, current, warn_once, warn_or_refuse
 from ._sqlalchemy import sessions
 from ._sqlalchemy_hooks import watch_raw_connection
@@ -165,16 +166,11 @@ def pause_connection(session: Session, transaction: SessionTransaction) -> None:
             session.bind.pause_transaction()
 
 
-open_connection = Engine.connect
-
-
-@functools.wraps(open_connection)
-def connect(engine: Engine) -> Connection:
-    binding, caller = find_binding(), sys._getframe().f_back  # in a greenlet, there is no caller
-    package = "" if caller is None else caller.f_globals.get("__package__")
+def connect(open_connection: Callable[[Engine], Connection], engine: Engine) -> Connection:
+    binding, package = find_binding(), name_calling_module().rpartition(".")[0]
     if binding is None or engine not in binding.connections or package in (__package__, "sqlalchemy.orm"):
         return open_connection(engine)
     return JoinedConnection(engine, binding)
 
 
-Engine.connect = connect  # type: ignore[method-assign,assignment]
+replace_method(Engine, "connect", connect)

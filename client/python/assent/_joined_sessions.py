@@ -17,9 +17,8 @@ from sqlalchemy import Connection, Engine, event, util
 from sqlalchemy.engine import ExceptionContext
 from sqlalchemy.orm import Session, SessionTransaction
 
-from ._blocking import is_in_event_loop, resolve, run, shield
+from ._blocking import identify_caller, is_in_event_loop, resolve, run, shield
 from ._foreign import read_error_code
-from ._handler import identify_caller
 from ._joined import Stack
 from ._local import Local
 from ._lock_waits import statement_scopes

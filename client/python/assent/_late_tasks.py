@@ -6,11 +6,9 @@ After a failure, their statements would commit by themselves.  The drivers have 
 import asyncio
 import contextvars
 import functools
-import threading
 from collections.abc import Callable
 from typing import Any
 
-from ._blocking import is_in_event_loop
 from ._methods import replace_method
 from ._scope import check_abandoned, current
 
@@ -43,10 +41,6 @@ def watch_class(kind: type) -> None:
 def watch_connection(connection: Any) -> None:
     for kind in type(getattr(connection, "_con", None) or connection).__mro__:  # the first: below a pool's proxy
         watch_class(kind)
-
-
-def get_caller() -> object:
-    return (is_in_event_loop() and asyncio.current_task()) or threading.current_thread()
 
 
 def is_worker(caller: object, tx: object) -> bool:

@@ -1,16 +1,28 @@
 """Hooks into the classes of libraries that have no event for the purpose."""
 
 import functools
+import inspect
+import sys
 from collections.abc import Callable
 from typing import Any
 
 
 def replace_method(owner: Any, name: str, replacement: Callable[..., Any]) -> None:
-    """The first argument of `replacement` is the original."""
+    """The first argument of `replacement` is the original.  Frameworks ask whether a method is `async`."""
     original = getattr(owner, name)
 
     @functools.wraps(original)
     def method(*args: Any, **options: Any) -> Any:
         return replacement(original, *args, **options)
 
-    setattr(owner, name, method)
+    @functools.wraps(original)
+    async def method_async(*args: Any, **options: Any) -> Any:
+        return await replacement(original, *args, **options)
+
+    setattr(owner, name, method_async if inspect.iscoroutinefunction(replacement) else method)
+
+
+def name_calling_module() -> str:
+    """Call it in a replacement.  In a greenlet, the method may have no caller."""
+    caller = sys._getframe(2).f_back
+    return "" if caller is None else str(caller.f_globals.get("__name__", ""))

@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequen
 from typing import Any, NamedTuple
 
 from ._blocking import run
+from ._methods import replace_method
 from ._scope import is_new_call_stack, warn_once
 
 # Takes a statement, and whether it is executed and not only prepared.  It may run statements of its own.
@@ -78,6 +79,14 @@ def wrap_method(original: Callable[..., Any], describe: Callable[..., str]) -> C
     return functools.wraps(original)(send_async if inspect.iscoroutinefunction(original) else send)
 
 
+@contextlib.asynccontextmanager
+async def copy_async(copy: Callable[..., Any], cursor: Any, /, *args: Any, **options: Any) -> AsyncIterator[Any]:
+    if observer := observers.get(id(cursor.connection)):
+        await observer.precede(describe_query(cursor, *args, **options), True)
+    async with copy(cursor, *args, **options) as stream:
+        yield stream
+
+
 @functools.cache
 def install_psycopg_hooks() -> None:
     import psycopg
@@ -92,16 +101,7 @@ def install_psycopg_hooks() -> None:
     ]
     for kind, name, describe in methods:
         setattr(kind, name, wrap_method(getattr(kind, name), describe))
-    open_copy = psycopg.AsyncCursor.copy
-
-    @contextlib.asynccontextmanager
-    async def copy(cursor: Any, /, *args: Any, **options: Any) -> AsyncIterator[Any]:
-        if observer := observers.get(id(cursor.connection)):
-            await observer.precede(describe_query(cursor, *args, **options), True)
-        async with open_copy(cursor, *args, **options) as stream:
-            yield stream
-
-    psycopg.AsyncCursor.copy = copy  # type: ignore[method-assign,assignment]
+    replace_method(psycopg.AsyncCursor, "copy", copy_async)
 
 
 def install_psycopg2_hooks() -> None:

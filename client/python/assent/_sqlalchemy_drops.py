@@ -1,8 +1,6 @@
 """Notices changes of objects that SQLAlchemy never writes.  This module adds hooks when it is imported."""
 
 import contextvars
-import functools
-import sys
 import weakref
 from collections.abc import Callable
 from typing import Any
@@ -10,6 +8,7 @@ from typing import Any
 from sqlalchemy import event, inspect
 from sqlalchemy.orm import Mapper, Session
 
+from ._methods import name_calling_module, replace_method
 from ._scope import Block, current, warn_once
 
 DETACHED = (
@@ -68,27 +67,21 @@ def has_changed_relative(session: Session, instance: Any, method: str) -> bool:
     return any(is_changed(session, one[0], None) for one in state.mapper.cascade_iterator("refresh-expire", state))
 
 
-def wrap_reload(original: Callable[..., None]) -> Callable[..., None]:
+def reload(original: Callable[..., None], session: Session, /, *args: Any, **options: Any) -> None:
     """The event `expire` follows the loss of the changes.  `expire()` of one object is the way to discard them."""
-
-    @functools.wraps(original)
-    def reload(session: Session, /, *args: Any, **options: Any) -> None:
-        scope, caller = current.get(), sys._getframe().f_back  # SQLAlchemy's own close() calls expunge_all()
-        is_own = caller is not None and caller.f_globals.get("__name__") == Session.__module__
-        if isinstance(scope, Block) and scope.is_open and not is_own:
-            names = args[1] if len(args) > 1 else options.get(NAMES)
-            chosen = args[:1] or ([options["instance"]] if "instance" in options else session.dirty)
-            if any(is_changed(session, one, names) for one in chosen) or (
-                not names and any(has_changed_relative(session, one, original.__name__) for one in chosen)
-            ):
-                scope.warn_before_commit(DROPPED.format(f"{original.__name__}()"))
-        original(session, *args, **options)
-
-    return reload
+    # SQLAlchemy's own close() calls expunge_all().
+    if isinstance(scope := current.get(), Block) and scope.is_open and name_calling_module() != Session.__module__:
+        names = args[1] if len(args) > 1 else options.get(NAMES)
+        chosen = args[:1] or ([options["instance"]] if "instance" in options else session.dirty)
+        if any(is_changed(session, one, names) for one in chosen) or (
+            not names and any(has_changed_relative(session, one, original.__name__) for one in chosen)
+        ):
+            scope.warn_before_commit(DROPPED.format(f"{original.__name__}()"))
+    original(session, *args, **options)
 
 
 for method_name in "refresh", "expire_all", "expunge", "expunge_all":
-    setattr(Session, method_name, wrap_reload(vars(Session)[method_name]))
+    replace_method(Session, method_name, reload)
 
 
 @event.listens_for(Mapper, "refresh", raw=True)

@@ -2,7 +2,6 @@
 
 import contextlib
 import functools
-import sys
 import weakref
 from collections.abc import Callable
 from typing import Any
@@ -10,10 +9,11 @@ from typing import Any
 from sqlalchemy import Connection, Engine, event, util
 from sqlalchemy.orm import Session, SessionTransaction
 
-from ._blocking import is_blocking, run
+from ._blocking import identify_caller, is_blocking, run
 from ._foreign import SERVERS, Server, Watch
-from ._handler import current_handler, identify_caller
+from ._handler import current_handler
 from ._local import enlisted
+from ._methods import name_calling_module, replace_method
 from ._scope import Block, check_abandoned, current, find_watching_scope
 from ._sqlalchemy_internals import Connect, has_autocommit_level, intercept_connect
 
@@ -156,20 +156,16 @@ def watch_raw_connection(engine: Engine, pooled: Any) -> None:
     vars(pooled)["commit"] = commit
 
 
-open_raw_connection = Engine.raw_connection
-
-
-@functools.wraps(open_raw_connection)
-def raw_connection(engine: Engine) -> Any:
+def open_raw_connection(original: Callable[[Engine], Any], engine: Engine) -> Any:
     commit_held_blocks(engine)  # which may have the pool's last connection
-    pooled, caller = open_raw_connection(engine), sys._getframe().f_back  # in a greenlet, there is no caller
+    pooled = original(engine)
     # SQLAlchemy's own Connection gets its driver's connection in the same way.
-    if current.get() is not None and caller and not caller.f_globals.get("__name__", "").startswith("sqlalchemy."):
+    if current.get() is not None and name_calling_module().partition(".")[0] not in ("", "sqlalchemy"):
         watch_raw_connection(engine, pooled)
     return pooled
 
 
-Engine.raw_connection = raw_connection  # type: ignore[method-assign,assignment]
+replace_method(Engine, "raw_connection", open_raw_connection)
 
 
 @event.listens_for(Engine, "begin")

@@ -51,16 +51,12 @@ def listen_to_changes(
 ) -> None:
     """No event reports that an object is changed, deleted or merged.  The last two get the state of a detached one."""
 
-    def follow(owner: type, name: str, listener: Callable[..., None]) -> None:
-        original = getattr(owner, name)
-
-        @functools.wraps(original)
-        def method(self: Any, first: Any, /, *args: Any, **options: Any) -> Any:
-            result = original(self, first, *args, **options)
-            listener(self, first)
-            return result
-
-        setattr(owner, name, method)
+    def follow(
+        listener: Callable[..., None], original: Any, owner: Any, first: Any, /, *args: Any, **named: Any
+    ) -> Any:
+        result = original(owner, first, *args, **named)
+        listener(owner, first)
+        return result
 
     def note_change(state: Any, _: object) -> None:
         if (session := state.session) is not None:
@@ -68,9 +64,9 @@ def listen_to_changes(
         elif state.key is not None:
             on_detached(state)
 
-    follow(InstanceState, "_modified_event", note_change)
-    follow(Session, "_delete_impl", lambda session, _: on_change(session))
-    follow(Session, "_merge", lambda _, state: on_merge(state))
+    replace_method(InstanceState, "_modified_event", functools.partial(follow, note_change))
+    replace_method(Session, "_delete_impl", functools.partial(follow, lambda session, _: on_change(session)))
+    replace_method(Session, "_merge", functools.partial(follow, lambda _, state: on_merge(state)))
 
 
 def listen_to_closing(listener: Callable[[Connection, Any], None]) -> None:

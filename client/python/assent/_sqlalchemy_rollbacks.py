@@ -14,11 +14,11 @@ from sqlalchemy.engine import ExceptionContext
 from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
 
 from . import _sqlalchemy_overwrites  # noqa: F401  (for its listeners)
+from ._blocking import identify_caller
 from ._enclosing import Enclosing
 from ._foreign import has_written, is_insert
-from ._handler import identify_caller
 from ._local import check_other_connection, enlisted, find_markers, finish_results, follow_statement
-from ._methods import replace_method
+from ._methods import name_calling_module, replace_method
 from ._missed_rows import ENDED_BY_DRIVER, forget_transaction, get_outside_transaction, transactions
 from ._savepoints import Effect, Span, find_scope, record_effect
 from ._scope import Block, Scope, current, warn_once
@@ -258,14 +258,10 @@ def close_session(close: Callable[[Session], None], session: Session) -> None:
     return watch.note_close(had_pending_changes)
 
 
-def wrap_async_close(original: Callable[..., Any]) -> Callable[..., Any]:
-    @functools.wraps(original)
-    async def close(session: Any, *exception: object) -> None:
-        if watch := find_watch(session.sync_session.get_transaction()):
-            watch.note_exception()  # which the greenlet does not see
-        await original(session, *exception)
-
-    return close
+async def close_async_session(close: Callable[..., Any], session: Any, *exception: object) -> None:
+    if watch := find_watch(session.sync_session.get_transaction()):
+        watch.note_exception()  # which the greenlet does not see
+    await close(session, *exception)
 
 
 for method_name in {"close", "reset"} & vars(Session).keys():
@@ -277,7 +273,7 @@ def watch_async_sessions() -> None:
     from sqlalchemy.ext.asyncio import AsyncSession
 
     for name in {"close", "aclose", "reset", "__aexit__"} & vars(AsyncSession).keys():
-        setattr(AsyncSession, name, wrap_async_close(vars(AsyncSession)[name]))
+        replace_method(AsyncSession, name, close_async_session)
 
 
 @event.listens_for(Engine, "after_cursor_execute")
@@ -353,18 +349,12 @@ def note_savepoint_rollback(connection: Connection, *details: object) -> None:
     run_rollback_hooks(connection, connection.get_nested_transaction())
 
 
-open_savepoint = Connection.begin_nested
-
-
-@functools.wraps(open_savepoint)
-def begin_nested(connection: Connection) -> NestedTransaction:
-    nested, caller = open_savepoint(connection), sys._getframe().f_back  # in a greenlet, there is no caller
-    hooks = rollback_hooks.setdefault(nested, [])
+def begin_nested(original: Callable[[Connection], NestedTransaction], connection: Connection) -> NestedTransaction:
+    hooks = rollback_hooks.setdefault(nested := original(connection), [])
     if (scope := find_scope()) is not None:
         span = Span(scope.effects[-1], "a begin_nested()")
-        is_of_session = caller is not None and caller.f_globals.get("__name__", "").startswith("sqlalchemy.orm.")
-        hooks.append(span.undo if is_of_session else span.roll_back)
+        hooks.append(span.undo if name_calling_module().startswith("sqlalchemy.orm.") else span.roll_back)
     return nested
 
 
-Connection.begin_nested = begin_nested  # type: ignore[method-assign,assignment]
+replace_method(Connection, "begin_nested", begin_nested)

@@ -17,14 +17,13 @@ import time
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self
 
-from ._blocking import is_blocking, is_in_event_loop, make_blocking, run, shield
+from ._blocking import identify_caller, is_blocking, is_in_event_loop, make_blocking, run, shield
 from ._call import Call, format_headers
 from ._commit_order import CommitOrder
 from ._database import MISSING_TABLE, Database
 from ._errors import Error, OutcomeUnknown
 from ._foreign import read_error_code
 from ._handler import current_handler
-from ._late_tasks import get_caller
 from ._local import Local, is_connector, open_local
 from ._lock_waits import branch_owners
 from ._psycopg_hooks import check_hidden_cursors
@@ -159,7 +158,7 @@ class BaseTransaction:
                 warn_once("a task calls a step or a service after the end of its transaction: await the task")
             failure = failure and f"{failure}; only the entire transaction can be repeated"
             raise Error("CONFLICT", failure or f"the block of {self.xid}, in which this task began, has ended")
-        self._callers.add(get_caller())
+        self._callers.add(identify_caller())
 
     def _expect_child(self, child: object, absence: str) -> None:
         self._expect_vote(child, absence)

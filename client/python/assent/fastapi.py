@@ -3,7 +3,7 @@
 import contextlib
 import functools
 import inspect
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from typing import Annotated, Any
 
 import fastapi
@@ -12,23 +12,21 @@ import fastapi.routing
 from starlette.types import Message, Receive, Scope, Send
 
 from . import Refused, Request
-from ._asgi import JoinMiddleware, serve_alone
-from ._call import read_asgi_target
-from ._early_effects import watch_tasks
+from ._asgi import JoinMiddleware, replace_call, serve_alone
+from ._asgi import read_request as _convert_request
+from ._early_effects import run_tasks
 from ._error_responses import check_returned_error
 from ._handler import FinalResponse, Handler, current_handler, wrap_view
+from ._methods import replace_method
 from ._propagation import REFUSAL_HEADER
 from ._scope import current
 
 __all__ = ["Incoming", "JoinMiddleware"]
 
 _WRAPPED = "_assent_endpoint"
-_call_application = fastapi.FastAPI.__call__
-_serialize_response = fastapi.routing.serialize_response
 
 
-@functools.wraps(_call_application)
-async def _check_response(app: fastapi.FastAPI, scope: Scope, receive: Receive, send: Send) -> None:
+async def _check_response(call: Callable[..., Any], app: Any, scope: Scope, receive: Receive, send: Send) -> None:
     """The handler of `Exception` runs outside all middleware."""
     delayed: list[Message] = []
 
@@ -48,24 +46,22 @@ async def _check_response(app: fastapi.FastAPI, scope: Scope, receive: Receive, 
 
     is_outermost = FinalResponse.KEY not in scope
     final = scope.setdefault(FinalResponse.KEY, FinalResponse())
-    serve = functools.partial(_call_application, app)
+    serve = functools.partial(call, app)
     if scope["type"] == "http" and current.get() is None:
-        added: list[Any] = app.user_middleware
-        options = (one.kwargs for one in added if one.cls is JoinMiddleware)
+        options = (one.kwargs for one in app.user_middleware if one.cls is JoinMiddleware)
         serve = functools.partial(serve_alone, serve, refuses_all=any(one.get("strict") == "all" for one in options))
     await serve(scope, receive, send_checked if is_outermost else send)
 
 
-@functools.wraps(_serialize_response)
-async def _check_result(*args: Any, **options: Any) -> Any:
+async def _check_result(serialize: Callable[..., Any], *args: Any, **options: Any) -> Any:
     """FastAPI sends whatever a handler returns with the route's status, unless it is a `Response`."""
     check_returned_error(options.get("response_content"))
-    return await _serialize_response(*args, **options)
+    return await serialize(*args, **options)
 
 
-fastapi.FastAPI.__call__ = _check_response  # type: ignore[method-assign,assignment]
-fastapi.routing.serialize_response = _check_result
-watch_tasks(fastapi.BackgroundTasks)  # which does not call Starlette's method
+replace_call(fastapi.FastAPI, _check_response)
+replace_method(fastapi.routing, "serialize_response", _check_result)
+replace_method(fastapi.BackgroundTasks, "__call__", run_tasks)  # which does not call Starlette's method
 
 
 def _check_committed(request: Request, kind: type[BaseException] | None, *exception: object) -> None:
@@ -99,9 +95,8 @@ async def _read_request(request: fastapi.Request, response: fastapi.Response) ->
         scope.get("fastapi", {}).get("effective_route_context") or scope["route"]
     )  # the first: of an included router
     _wrap_endpoint(route)
-    prefix = scope.get("app_root_path", scope.get("root_path", ""))  # without the path of a mount
-    target, final = read_asgi_target(scope), scope.setdefault(FinalResponse.KEY, FinalResponse())
-    incoming = Request(request.method, target, request.headers, await request.body(), prefix=prefix, _response=final)
+    final = scope.setdefault(FinalResponse.KEY, FinalResponse())
+    incoming = _convert_request(scope, await request.body(), _response=final)
     # This stack ends between the handler and the response.  Before FastAPI 0.118, all dependencies do.
     if (stack := scope.get("fastapi_function_astack")) is not None:
         stack.push(functools.partial(_check_committed, incoming))
