@@ -259,7 +259,7 @@ def test_a_request_that_writes_is_one_local_transaction(caller, service, setting
     for transactions, settings.policy, report in [
             ([[read, update, read]], "refuse", ""), ([[read], [update]], "warn", "logged"), ([[read], [update]], "allow", ""),
             ([[read], [update]], "refuse", "refused" if has_snapshot else "logged"),
-            ([[update], [read]], "warn", "logged" * has_snapshot)]:
+            ([[update], [read]], "refuse", "")]:
         run_locally(service, *transactions)
         with expect_report(report, f"POST /hook {SEVERAL}", caplog), caller.client.transaction(wait=90):
             caller.http.post("/hook")

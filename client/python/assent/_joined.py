@@ -211,7 +211,7 @@ class JoinedRequest:
                 self.headers[VOTE_HEADER] = f"{self.tx.xid}=empty"
             return
         for _, resource, local in self.tx._members:
-            shares_snapshot = local.transactions > 1 and local.has_snapshot()
+            shares_snapshot = (local.writing_transactions or local.transactions) > 1 and local.has_snapshot()
             transactions = local.transactions if local.has_hooks() else local.writing_transactions
             if shares_snapshot or transactions + local.count_early_hooks() > 1:
                 message = SEVERAL.format(f"{self._request.method} {route}", resource) + SNAPSHOT * shares_snapshot

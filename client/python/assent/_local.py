@@ -33,6 +33,7 @@ from ._sql_text import WRITE, calls_routine, has_writing_clause, read_start, rea
 from ._unseen_writes import TableUsage, check_outside_rows
 
 IN_USE = "another block is using the connection: give each thread or task one of its own, as from a pool"
+DJANGO_ORM = {"django.db.models.sql.compiler"}  # unlike other SQL, its own uses the time of the statement
 CLIENT_ERRORS = range(2000, 3000)  # of MariaDB and MySQL
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
 LATE_WRITE = (
@@ -106,10 +107,11 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
         # A first query that commits by itself, such as that for the user, leaves nothing behind but a snapshot.
         if not commands and local.is_between_transactions():
             local.transactions += bool(local.has_written or local.transactions or local.has_snapshot())
-        if is_write or (
-            local.has_hidden_write and local.has_written
-        ):  # a function's settings also affect later queries
+        if local.has_hidden_write and local.has_written:  # a function's settings also affect later queries
             local.writing_transactions = local.transactions
+        elif is_write:
+            is_harmless = local.transactions > 1 and not local.has_snapshot() and is_incidental(DJANGO_ORM)
+            local.writing_transactions = (local.writing_transactions or 1) if is_harmless else local.transactions
         local.note_row_count(str(sql), is_write)
         if local.undone_xid and "skip locked" in str(sql).lower():
             warn_once(SKIPPED_ROWS)
@@ -165,7 +167,7 @@ class Local:
         self.has_statements = False  # of the application, through a framework
         self.has_hidden_write = False  # a query may have written, through a routine or a WITH clause
         self.transactions = 0  # of the handler of a joined request, in which each is only a savepoint
-        self.writing_transactions = 0  # the same up to its last write
+        self.writing_transactions = 0  # the same up to the last write that an earlier one may affect
         self.is_autocommit = False  # the sessions of such a handler need no commit(), so they get no savepoint
         self.written_tables: dict[str, bool] | None = None  # of a step or callback, with whether it changed old rows
         self.inner_tables: dict[str, bool] = {}  # the same of the steps that its step has called

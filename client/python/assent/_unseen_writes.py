@@ -111,7 +111,7 @@ SEVERAL = (
     "snapshots, settings, locks and now() last from one into the next, and hooks run after all: put one atomic() or "
     "one session around the handler, or use declared steps"
 )
-SNAPSHOT = ".  At REPEATABLE READ a query after a commit, as by refresh(), begins one too: use READ COMMITTED"
+SNAPSHOT = ".  At REPEATABLE READ a later one may read old rows: use READ COMMITTED"
 INDIRECT = (
     "a trigger, view or routine at {} may miss what another request or branch of the same transaction has written "
     "there: do both in one request, or both in steps"
