@@ -350,3 +350,22 @@ def test_an_update_that_sqlalchemy_skips_is_reported(assent_client, resources, r
     with pytest.raises(ValueError, match="unlocked"):
         assign(1, "strict")
     until(lambda: len(receiver) >= 5, "all but the failed one arrive")
+
+
+class Ticket(stacks.Base):
+    __tablename__ = "ticket"
+    id: orm.Mapped[int] = orm.mapped_column(primary_key=True)
+
+
+def test_a_key_that_may_be_an_unflushed_id_is_reported(assent_client, resources, receiver, caplog):
+    outbox = assent.Outbox(assent_client, "postgresql")
+    with open_session(resources[0]) as session:
+        Ticket.__table__.create(session.connection())
+        for given, has_key, report in (None, True, "logged"), (None, False, ""), (100, True, ""):
+            session.add(ticket := Ticket(id=given))
+            with stacks.expect_report(report, "has not been flushed", caplog):
+                outbox.send(session, receiver.url, **{"key": ticket.id} if has_key else {})
+            session.flush()
+        with stacks.expect_report("", "has not been flushed", caplog):
+            outbox.send(session, receiver.url, key=None)
+        session.rollback()

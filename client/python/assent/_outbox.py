@@ -10,13 +10,14 @@ Without a usable table, `_outbox_prepared` sends the message.
 import asyncio
 import collections
 import contextlib
+import functools
 import importlib
 import re
 import sys
 import threading
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Literal, Protocol
+from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar, cast
 
 from ._blocking import is_blocking, make_blocking, run
 from ._call import Call
@@ -50,6 +51,10 @@ MISSED = (
     "an update has added to or subtracted from no row of {}, or has failed, but the message of its transaction is "
     "sent: check its number of rows and raise an exception, or commit the transaction in assent.outside()"
 )
+UNFLUSHED_KEY = (
+    "send() has got key=None while a new object has not been flushed.  If the key is its id, the message has no key "
+    "and no order: flush first, or omit `key`"
+)
 TRACEPARENT = re.compile(r"00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}")
 TRACESTATE = re.compile(r"[ -~]{1,512}")
 # How long the cluster may take before the database's own record of the table is used.
@@ -65,6 +70,7 @@ UNAVAILABLE_OR_MOVING = (*UNAVAILABLE, "NAMESPACE_CLOSED", "NAMESPACE_MOVED")
 
 # What an outbox does if the ORM skips an UPDATE in a transaction that sends a message with a key.
 Unlocked = Literal["warn", "fail", "allow"]
+F = TypeVar("F", bound=Callable[..., Any])
 
 # The hashes of a global transaction with the URL or key of each recent message that waits for it.
 waiting_targets: collections.deque[int] = collections.deque(maxlen=4096)
@@ -125,6 +131,8 @@ class Pending:
 class FrameworkSender(Sender, Protocol):
     async def flush(self) -> None: ...
 
+    def has_object_without_id(self) -> bool: ...
+
     def watch_updates(self, report: Callable[[str], None]) -> None:
         """Report each UPDATE that the ORM skips for a row without a lock, in all of the open transaction."""
 
@@ -155,6 +163,19 @@ async def check_transaction(sender: Sender) -> None:
         await sender.query("select 1")  # some frameworks begin with the first statement
         if not await sender.database.has_transaction():
             raise ValueError(NO_TRANSACTION)
+
+
+def check_missing_key(send: F) -> F:
+    """Only a wrapper can tell an explicit None from the default."""
+
+    @functools.wraps(send)
+    async def send_checked(outbox: object, /, transaction: object, *args: Any, **options: Any) -> Any:
+        xid = await send(outbox, transaction, *args, **options)
+        if options.get("key", "") is None and (await open_sender(transaction)).has_object_without_id():
+            warn_once(UNFLUSHED_KEY)
+        return xid
+
+    return cast(F, send_checked)
 
 
 class BaseOutbox:
@@ -332,6 +353,7 @@ class AsyncOutbox(BaseOutbox):
     def __init__(self, client: "AsyncClient", resource: str, *, unlocked: Unlocked = "warn") -> None:
         super().__init__(client, resource, unlocked)
 
+    @check_missing_key
     async def send(
         self,
         /,

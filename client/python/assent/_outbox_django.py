@@ -85,6 +85,9 @@ class DjangoSender:
     async def flush(self) -> None:
         """Django writes changes at once."""
 
+    def has_object_without_id(self) -> bool:
+        return False
+
     def watch_updates(self, report: Callable[[str], None]) -> None:
         """`save()` also writes unchanged values."""
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from sqlalchemy import Connection, CursorResult, Engine, TextClause, event, exc, text, util
-from sqlalchemy.orm import Session, SessionTransaction
+from sqlalchemy.orm import Session, SessionTransaction, object_mapper
 
 from ._blocking import is_blocking, is_in_event_loop, run
 from ._database import list_classes
@@ -183,6 +183,9 @@ class SessionSender:
     async def flush(self) -> None:
         """As before a query."""
         await call(self.database.is_async, lambda: autoflush(self._session))
+
+    def has_object_without_id(self) -> bool:
+        return any(None in object_mapper(one).primary_key_from_instance(one) for one in self._session.new)
 
     def watch_updates(self, report: Callable[[str], None]) -> None:
         assignments = get_assignments(self._session)
