@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import contextvars
 import dataclasses
+import gc
 import queue
 import threading
 
@@ -18,6 +19,8 @@ from test_steps import for_kinds
 
 import assent
 import assent.fastapi
+from assent._blocking import run
+from assent._step_checks import Trial
 
 client, shop = test_steps.client, test_steps.shop
 OUTLIVES = "is still running after its end"
@@ -141,3 +144,24 @@ def test_the_task_of_a_request_that_joins_in_another_thread_is_no_worker(shop, c
     with serve_asgi(app) as url, create_http(url) as http:
         with stacks.expect_report("", OUTLIVES, caplog), client.transaction():
             http.post("/")
+
+
+def decline():
+    raise KeyError
+
+
+@for_kinds(["fastapi-psycopg-postgresql"])
+@pytest.mark.parametrize("job, read, report", [
+    (decline, None, "logged"), (decline, "result", ""), (decline, "exception", ""), (decline, "outside", ""), (int, None, "")])
+def test_a_failed_job_of_a_compensation_is_reported_unless_its_error_is_read(sqlite, caplog, job, read, report):
+    def refund(_):
+        with concurrent.futures.ThreadPoolExecutor(1) as pool, contextlib.suppress(KeyError):
+            with assent.outside() if read == "outside" else contextlib.nullcontext():
+                future = pool.submit(job)
+            getattr(future, read or "done", int)()
+
+    step = assent.Steps(sqlite.connect).saga_step(compensate=refund, name="pay")(lambda _: None)
+    run((trial := Trial()).run(step))
+    with stacks.expect_report(report, "nothing has read its KeyError", caplog):
+        run(trial.finish("cancel"))
+        gc.collect()

@@ -14,7 +14,12 @@ from typing import Any
 
 from ._handler import current_handler
 from ._methods import replace_method
-from ._scope import REMEDY, Scope, Spawned, current, enter_scope, install_framework_hooks, warn_once
+from ._scope import REMEDY, Block, Scope, Spawned, current, enter_scope, install_framework_hooks, warn_once
+
+UNREAD = (
+    "a job that a block or callback has given to a pool has failed, and nothing has read its {}, so that work counts "
+    "as done: call the future's result() in the block, or submit the job in assent.outside()"
+)
 
 
 def prepare_thread() -> Spawned | None:
@@ -53,9 +58,35 @@ def run_in_process(function: Callable[..., Any], /, *args: Any, **options: Any) 
         return function(*args, **options)
 
 
+class WatchedFuture(concurrent.futures.Future[Any]):
+    """Like a task of asyncio, it reports an exception that nothing has read."""
+
+    origin: Block | None = None  # until its outcome is read
+
+    def result(self, timeout: float | None = None) -> Any:
+        self.origin = None
+        return super().result(timeout)
+
+    def exception(self, timeout: float | None = None) -> BaseException | None:
+        self.origin = None
+        return super().exception(timeout)
+
+    def __del__(self) -> None:
+        is_unread = self.origin is not None and not self.origin.has_failed and self.done() and not self.cancelled()
+        if is_unread and (error := self.exception()) is not None:
+            warn_once(UNREAD.format(type(error).__name__))
+
+
+def watch_future(future: Any, origin: Block | None) -> Any:
+    if type(future) is concurrent.futures.Future:
+        future.__class__, vars(future)["origin"] = WatchedFuture, origin
+    return future
+
+
 def submit_to_process(submit: Callable[..., Any], pool: Any, /, *args: Any, **options: Any) -> Any:
     if args and (scope := current.get()) and (origin := scope.get_origin()) and origin.is_watching():
-        args = functools.partial(run_in_process, args[0]), *args[1:]
+        work = functools.partial(run_in_process, args[0])
+        return watch_future(submit(pool, work, *args[1:], **options), origin)
     return submit(pool, *args, **options)
 
 
@@ -64,7 +95,8 @@ def submit_to_thread(submit: Callable[..., Any], pool: Any, /, *args: Any, **opt
     if not args or (scope := prepare_thread()) is None:
         return submit(pool, *args, **options)
     with enter_scope(None):  # a worker that the pool starts now will also serve others
-        return submit(pool, functools.partial(run_spawned, scope, args[0]), *args[1:], **options)
+        future = submit(pool, functools.partial(run_spawned, scope, args[0]), *args[1:], **options)
+    return watch_future(future, scope.get_origin())
 
 
 replace_method(threading.Thread, "start", start_thread)
