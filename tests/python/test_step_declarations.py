@@ -21,6 +21,7 @@ import asgiref.local
 import django.conf
 import django.core.exceptions
 import django.db.models
+import django.http
 import fastapi
 import pydantic
 import pytest
@@ -710,7 +711,7 @@ def test_a_listener_that_reads_an_unlisted_context_variable_is_logged(sqlite, ca
 
 
 @pytest.mark.parametrize("kind", [threading.local, asgiref.local.Local])
-@pytest.mark.parametrize("value, report", [(2, "logged"), (object(), "")])
+@pytest.mark.parametrize("value, report", [(2, "logged"), (django.http.HttpRequest(), "logged"), (object(), "")])
 def test_a_callback_that_reads_a_thread_local_is_logged(sqlite, caplog, kind, value, report):
     def change(session):
         session.execute(sqlalchemy.text(f"update account set balance = {len(str(request.depot))}"))

@@ -20,6 +20,7 @@ from typing import Any
 
 from . import _values
 from ._call_sites import is_application_code
+from ._database import list_classes
 from ._errors import Error
 from ._scope import current, warn_once, warn_or_refuse
 from ._step_databases import list_session_listeners
@@ -27,6 +28,8 @@ from ._step_databases import list_session_listeners
 NAME = re.compile(r"[A-Za-z0-9._-]{1,100}")
 MARK = "_assent_step"  # the attribute of a decorated function that has its declaration
 RESULT, COMMITTED = "result", "committed"  # the parameters of a callback that are no arguments of the step
+# Middleware keeps the current request or user in a thread-local object.
+REQUEST_CLASSES = {("django", "HttpRequest"), ("django", "Model"), ("django", "LazyObject")}
 EMPTY = inspect.Parameter.empty
 
 
@@ -64,7 +67,7 @@ def is_thread_local(value: object) -> bool:
 def has_plain_member(local: Any, names: Sequence[str]) -> bool:
     """As opposed to a connection."""
     own = vars(local) if isinstance(local, threading.local) else {name: getattr(local, name, ()) for name in names}
-    return any(isinstance(member, _values.PLAIN) for member in own.values())
+    return any(isinstance(one, _values.PLAIN) or REQUEST_CLASSES & {*list_classes(one)} for one in own.values())
 
 
 def find_context(function: object) -> list[tuple[Any, Sequence[str]]]:
