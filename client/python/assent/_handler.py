@@ -17,7 +17,7 @@ import functools
 import inspect
 import json
 import sys
-from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
 from types import CodeType
 from typing import Any, Literal, NamedTuple
 
@@ -30,6 +30,7 @@ Result = Literal["SUCCESS", "ONGOING", "FAILURE", "ERROR"]  # after the last, th
 # Returns the status and the body of a handler's result.  The body is bytes, or a value that is sent as JSON.
 Describe = Callable[[Any], tuple[int, object]]
 
+WATCHED_BYTES_MAX = 1 << 20
 FINAL_OPS = "compensate", "cancel", "confirm"
 UNGUARDED = (
     "a handler reports success for the operation {!r} without having entered the guard, so that work counts as done: "
@@ -89,6 +90,15 @@ class FinalResponse:
             return False
         log.error("%s", self.REFUSAL)
         return any(self.uncommitted.values())
+
+    def watch_stream(self, status: int, parts: Iterable[bytes]) -> Iterator[bytes]:
+        """Its body is known only after the commit, and may still refuse the call."""
+        body = bytearray()
+        for part in parts:
+            body += part[: WATCHED_BYTES_MAX - len(body)]
+            yield part
+        for report in self.committed if classify_response(status, bytes(body)) == "FAILURE" else ():
+            report()
 
 
 def classify_exception(error: BaseException) -> Result | None:

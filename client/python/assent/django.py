@@ -85,6 +85,8 @@ def _check_response(request: HttpRequest, response: Any) -> Any:
     if (final := request.META.get(FinalResponse.KEY)) and final.must_fail(*_describe_response(response)):
         response.status_code = 500
         response[REFUSAL_HEADER] = final.REFUSAL
+    if final and response.streaming and not response.is_async:
+        response.streaming_content = final.watch_stream(response.status_code, response.streaming_content)
     if "HTTP_ASSENT_TRANSACTION" in request.META:  # close() sends the signal request_finished
         response.close = _watch_surroundings(request)(response.close)
     elif scope := get_handler_scope():

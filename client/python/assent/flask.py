@@ -61,6 +61,9 @@ def _check_response(finalize: Callable[..., Any], app: flask.Flask, *args: Any, 
     response = finalize(app, *args, **options)
     if (final := flask.request.environ.get(FinalResponse.KEY)) and final.must_fail(*_describe_response(response)):
         response.status_code, response.headers[REFUSAL_HEADER] = 500, final.REFUSAL
+    if final and response.is_streamed:
+        response.call_on_close(getattr(response.response, "close", int))
+        response.response = final.watch_stream(response.status_code, response.iter_encoded())
     return response
 
 
