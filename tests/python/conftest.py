@@ -15,6 +15,7 @@ def forget_outside_tables():
     """Each test stands for another program."""
     _unseen_writes.outside_tables.clear()
     _unseen_writes.expiries.clear()
+    _unseen_writes.rechecks.clear()
     _unseen_writes.trigger_checks.clear()
     _handler_scope.get_view.cache_clear()
 

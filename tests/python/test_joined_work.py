@@ -489,6 +489,32 @@ def test_a_view_that_is_newer_than_the_last_lookup(caller, service, monkeypatch,
 
 
 @for_services("fastapi-psycopg", "django-wsgi")
+def test_a_cascade_that_is_newer_than_the_last_lookup(caller, service, monkeypatch, caplog):
+    def order():
+        with caller.client.transaction(wait=90):
+            for statement in "delete from basket", "select count(*) from line":
+                run_locally(service, [statement])
+                assert caller.http.post("/hook").status_code == 200
+        return "do both in one request" in caplog.text
+
+    service.server.run("create table basket (id int primary key)")
+    service.server.run("create table line (id int)")
+    for name in "table_hashes", "is_indirect", "known_words":
+        monkeypatch.setattr(_unseen_writes, name, {})
+    monkeypatch.setattr(_unseen_writes, "CATALOG_SECONDS", 3600)
+    monkeypatch.setattr(_unseen_writes, "RECHECK_FACTOR", 0)
+    only_own = _unseen_writes.INDIRECT_OBJECTS.replace("limit", "and n = 'own' limit")  # other tests leave such objects
+    monkeypatch.setattr(_unseen_writes, "INDIRECT_OBJECTS", only_own)
+    try:
+        with expect_report("logged", "do both in one request", caplog):
+            assert not order()
+            service.server.run("alter table line add constraint own foreign key (id) references basket (id) on delete cascade")
+            until(order, "the cascade is noticed")
+    finally:
+        service.server.run("drop table line, basket")
+
+
+@for_services("fastapi-psycopg", "django-wsgi")
 def test_a_listener_that_runs_before_the_handler_is_logged(caller, service, caplog):
     def choose_tenant(*_, **__):
         pass

@@ -136,15 +136,15 @@ class JoinedRequest:
                         await watch.add(resource, local)
                         local.share()
                     await stack.enter_async_context(watch.start())
+                tx._tables.policy = self._unseen_writes
+                tx._tables.add_unseen(self._request.headers.get(TABLES_HEADER))
                 for _, resource, local in tx._members:
                     await tx._tables.inspect(local, resource, self._request.method not in SAFE_METHODS)
                     assert local.markers is not None
                     local.markers.preceding.append(functools.partial(tx._tables.inspect_names, local, resource))
                     if self._unseen_writes != "allow":
                         local.watch_overwrites(Overwrites(await list_views(local), LOST_IN_REQUEST))
-                tx._tables.policy = self._unseen_writes
                 tx._tables.check_listeners(one for member in tx._members for one in member.local.list_listeners())
-                tx._tables.add_unseen(self._request.headers.get(TABLES_HEADER))
                 tx._scope.has_declared_work = False  # the joins have used outside()
                 self._stack = stack.pop_all()
         except Exception as error:

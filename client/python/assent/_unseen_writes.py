@@ -72,6 +72,9 @@ DEFERRED_WRITES = """
 READS_MAX = 100
 WORDS_MAX = 5000
 CATALOG_SECONDS = 60
+# No statement names a new trigger or cascade, so a search that has found none is repeated sooner.
+RECHECK_SECONDS = 1
+RECHECK_FACTOR = 100  # it also waits this many times its own duration
 # Their listeners choose no tenant.
 LIBRARIES = "assent", "sqlalchemy", "django", "opentelemetry", "ddtrace", "sentry_sdk"
 UNSEEN = (
@@ -136,6 +139,7 @@ is_indirect: dict[str, bool] = {}
 # By resource: the checksums of its tables, since a caller may not say in which databases it has written.
 table_hashes: dict[str, set[str]] = {}
 expiries: dict[str, float] = {}  # by resource, of both
+rechecks: dict[str, float] = {}  # by resource: the earlier expiry of a search that has found no such object
 # By resource: the words that have caused a search for such objects, since each might have been the name of a new one.
 known_words: dict[str, set[str]] = {}
 views: dict[str, tuple[float, set[str]]] = {}  # by database: their names, after the time at which those expire
@@ -285,8 +289,11 @@ class Tables:
             rows = await read_catalog(local, TABLES, "")
             for name in resource, local.name_database():
                 table_hashes[name] = {hash_table(name, row[0]) for row in rows}
-        if is_stale or resource not in is_indirect:
+        is_due = now > rechecks.get(resource, now) and (may_write or self.hides_write(resource))
+        if is_stale or resource not in is_indirect or (is_due and not is_indirect[resource]):
+            start, rechecks[resource] = time.monotonic(), now + CATALOG_SECONDS  # other requests need not search too
             is_indirect[resource] = await has_indirect_objects(local)
+            rechecks[resource] = start + max(RECHECK_SECONDS, RECHECK_FACTOR * (time.monotonic() - start))
         if is_indirect[resource] and may_write:
             self._indirect.add(resource)
 
