@@ -9,6 +9,7 @@ from http import server as http_server
 import django.core.handlers.exception
 import django.core.signals
 import django.db
+import django.forms
 import fastapi
 import httpx
 import pytest
@@ -96,6 +97,31 @@ def test_a_middleware_that_replays_a_response_is_logged(caller, service, caplog,
         with expect_report(report, "has reached no handler", caplog), caller.debit():
             assert caller.http.post("/hook").status_code == 200
         monkeypatch.setattr("starlette.routing.Router.__call__", lambda _, *request: service.respond(200)(*request))
+
+
+@for_services("fastapi-psycopg")
+def test_a_middleware_that_logs_a_refusal_and_redirects_is_logged(caller, service, caplog, monkeypatch):
+    def refuse():
+        with service.engine.begin() as connection:
+            connection.exec_driver_sql(UPDATE.format(caller.account))
+        return service.respond(303, Location="/login")
+
+    service.then = lambda _: refuse()
+    for report in "", "logged":
+        with expect_report(report, "has reached no handler", caplog), caller.debit():
+            assert caller.http.post("/hook").status_code == 303
+        monkeypatch.setattr("starlette.routing.Router.__call__", lambda _, *request: refuse()(*request))
+
+
+@for_services("django-wsgi")
+def test_an_invalid_form_that_reports_success_is_logged(caller, service, caplog):
+    class Order(django.forms.Form):
+        count = django.forms.IntegerField()
+
+    for count, path, report in ("x", "/hook", "logged"), ("1", "/hook", ""), ("x", "/credit", ""):
+        service.then = lambda _: Order({"count": count}).is_valid() and None
+        with expect_report(report, "an invalid form", caplog), caller.debit():
+            assert caller.credit(path=path).status_code == 200
 
 
 @pytest.mark.parametrize("library", ["httpx", "async", "requests"])

@@ -56,8 +56,8 @@ FOUND = (
     "with 303 after a success, and with an error status after a failure"
 )
 NO_WRITE = (
-    "the joined request {} has left no write after a caught error or a rollback, but reports success, so its caller "
-    "commits: respond with an error status"
+    "the joined request {} has left no write after a caught error, a rollback or an invalid form, but reports success, "
+    "so its caller commits: respond with an error status"
 )
 NO_CHANGE = (
     "the joined request {} requires a transaction and reports success, but has changed no row in it, so its caller "
@@ -65,7 +65,7 @@ NO_CHANGE = (
 )
 NO_HANDLER = (
     "a joined request has reached no handler but reports success, so its caller commits alone: check the caller's "
-    "path, and let it pass a cache of responses, whose work may have been rolled back"
+    "path and credentials, and let it pass a cache of responses, whose work may have been rolled back"
 )
 REPEATED = (
     "this request has been delivered before, so an HTTP client or proxy has probably retried it, as after a 503 or a "
@@ -184,7 +184,7 @@ class JoinedRequest:
         if any(local.has_hidden_write for local in members):
             return
         has_later_work = any(local.has_hooks() or local.before_commit for local in members)
-        if any(one.kind in ("failed statement", "write") for one in scope.effects[-1]):
+        if scope.has_invalid_form or any(one.kind in ("failed statement", "write") for one in scope.effects[-1]):
             message = NO_WRITE
         elif is_required and not scope.has_declared_work and not has_later_work:
             message = NO_CHANGE
@@ -220,6 +220,8 @@ class JoinedRequest:
                 await check_deferred_triggers(local)
         if status == 302:
             self.tx._scope.suspect(FOUND)
+        elif status == 303 and not route:  # a middleware may have logged its refusal
+            warn_once(NO_HANDLER)
         if exception := self.tx._scope.exception:
             message = f"the handler of a joined request has raised {exception}, which became a successful response"
             if self._is_strict or isinstance(self.tx, DeferredTransaction):

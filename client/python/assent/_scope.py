@@ -128,6 +128,7 @@ class Scope:
     is_of_handler = False  # it surrounds a guarded block, which has a strict setting of its own
     has_strict_setting = False  # a joined request is strict without it, except for what may be deliberate
     exception = ""  # that has left the handler of a joined request
+    has_invalid_form = False  # of Django, whose views respond to one with 200
     abandoned: Sequence[object] = ()  # the connections and sessions of a block that has failed
 
     def __init__(self, outer: "Scope | None" = None) -> None:

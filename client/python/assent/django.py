@@ -15,6 +15,7 @@ from django.core.handlers.asgi import ASGIHandler
 from django.core.handlers.base import BaseHandler
 from django.core.handlers.wsgi import WSGIHandler
 from django.db import connections, transaction
+from django.forms import BaseForm
 from django.http import HttpRequest, HttpResponse
 from django.utils.module_loading import import_string
 from django.views.decorators.csrf import csrf_exempt
@@ -133,6 +134,12 @@ def _mark_success(form_valid: Callable[..., Any], *args: Any, **options: Any) ->
     return response
 
 
+def _add_form_error(add_error: Callable[..., None], *args: Any, **options: Any) -> None:
+    if (scope := current.get()) is not None:
+        scope.has_invalid_form = True
+    add_error(*args, **options)
+
+
 def _process_exception(original: Callable[..., Any], handler: Any, exception: Exception, request: HttpRequest) -> Any:
     record_exception(exception)
     return original(handler, exception, request)
@@ -145,6 +152,7 @@ replace_method(BaseHandler, "make_view_atomic", _wrap_any_view)
 replace_method(BaseHandler, "get_response", _get_response)
 replace_method(BaseHandler, "get_response_async", _get_response_async)
 replace_method(BaseHandler, "process_exception_by_middleware", _process_exception)
+replace_method(BaseForm, "add_error", _add_form_error)
 replace_method(FormMixin, "form_valid", _mark_success)
 replace_method(BaseDeleteView, "form_valid", _mark_success)
 
