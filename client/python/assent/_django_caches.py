@@ -11,7 +11,7 @@ from typing import Any
 from django.conf import settings
 from django.utils.module_loading import import_string
 
-from ._django_hooks import replace_method
+from ._methods import replace_once
 from ._savepoints import has_changes
 from ._scope import REMEDY, Block, current, warn_or_refuse
 
@@ -43,15 +43,10 @@ def write(original: Callable[..., Any], *args: Any, **options: Any) -> Any:
     return original(*args, **options)
 
 
-@functools.cache
-def watch_class(kind: type) -> None:
-    for name in METHODS & vars(kind).keys():
-        replace_method(kind, name, write)
-
-
 def watch_caches() -> None:
     for cache in settings.CACHES.values():
         if not cache["BACKEND"].endswith((".DatabaseCache", ".DummyCache")):
             with contextlib.suppress(ImportError):  # Django reports it at the first use
                 for kind in import_string(cache["BACKEND"]).__mro__:
-                    watch_class(kind)
+                    for name in METHODS & vars(kind).keys():
+                        replace_once(kind, name, write)

@@ -19,7 +19,7 @@ from typing import Any
 from ._call_sites import check_consumer_write, consumers
 from ._foreign import has_written
 from ._local import Local, enlisted
-from ._methods import replace_method
+from ._methods import replace_if_imported, replace_method
 from ._missed_rows import ENDED_BY_DRIVER, get_outside_transaction, transactions
 from ._postgresql import Psycopg2
 from ._psycopg_hooks import PSYCOPG2_METHODS
@@ -196,19 +196,14 @@ def watch_psycopg2(module: Any) -> None:
         watch_cursors(earlier)
 
 
-@functools.cache
-def watch_queries(kind: Any) -> None:
-    """Of a class of connections to MariaDB and MySQL, on which `query()` runs a statement without a cursor."""
-
-    def check_query(query: Callable[..., Any], connection: Any, sql: Any, /, *args: Any, **options: Any) -> Any:
-        result = query(connection, sql, *args, **options)
-        is_other = isinstance(current.get(), Block) and id(connection) not in enlisted
-        if is_other and type(sql) is str and WRITE.match(read_start(sql)):
-            cursor = types.SimpleNamespace(connection=connection, rowcount=connection.affected_rows(), description=None)
-            check_statement(cursor, "query", sql, result)
-        return result
-
-    replace_method(kind, "query", check_query)
+def check_query(query: Callable[..., Any], connection: Any, sql: Any, /, *args: Any, **options: Any) -> Any:
+    """On a connection to MariaDB or MySQL, `query()` runs a statement without a cursor."""
+    result = query(connection, sql, *args, **options)
+    is_other = isinstance(current.get(), Block) and id(connection) not in enlisted
+    if is_other and type(sql) is str and WRITE.match(read_start(sql)):
+        cursor = types.SimpleNamespace(connection=connection, rowcount=connection.affected_rows(), description=None)
+        check_statement(cursor, "query", sql, result)
+    return result
 
 
 def watch_drivers() -> None:
@@ -216,8 +211,7 @@ def watch_drivers() -> None:
     if hasattr(psycopg2 := sys.modules.get("psycopg2"), "connect"):  # the last name that its import defines
         watch_psycopg2(psycopg2)
     for name in "pymysql.connections", "MySQLdb.connections":
-        if kind := getattr(sys.modules.get(name), "Connection", None):
-            watch_queries(kind)
+        replace_if_imported(name, "Connection", "query", check_query)
     for name, classes in CLASSES.items():
         if hasattr(sys.modules.get(name), classes[-1]):  # another thread may still be importing it
             watch_module(name)

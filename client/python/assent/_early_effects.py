@@ -5,21 +5,15 @@ Celery's signals ignore exceptions, so a task would follow a refusal or a failed
 """
 
 import functools
-import sys
 from collections.abc import Callable
 from typing import Any
 
 from ._handler import current_handler
-from ._methods import replace_method
+from ._methods import replace_if_imported
 from ._savepoints import has_changes
 from ._scope import INCIDENTAL_MODULES, Block, Scope, current, is_incidental, warn_once, warn_or_refuse
 
 TASK = "queues a Celery task"
-SENDERS = (
-    ("celery.app.base", "Celery", "send_task", TASK),
-    ("django.core.mail.message", "EmailMessage", "send", "sends mail"),
-    ("smtplib", "SMTP", "sendmail", "sends mail"),
-)
 EXEMPT_MODULES = INCIDENTAL_MODULES | {"django.db.backends.base.base"}  # the last runs on_commit() hooks
 EARLY = (
     "a joined request changes data and then {} before its caller commits, so other processes do not see that data "
@@ -51,15 +45,13 @@ def send(effect: str, original: Callable[..., Any], /, *args: Any, **options: An
     return original(*args, **options)
 
 
-@functools.cache
-def watch_sender(kind: type, method: str, effect: str) -> None:
-    replace_method(kind, method, functools.partial(send, effect))
+send_task, send_mail = functools.partial(send, TASK), functools.partial(send, "sends mail")
 
 
 def watch_senders() -> None:
-    for module, name, method, effect in SENDERS:
-        if kind := getattr(sys.modules.get(module), name, None):
-            watch_sender(kind, method, effect)
+    replace_if_imported("celery.app.base", "Celery", "send_task", send_task)
+    replace_if_imported("django.core.mail.message", "EmailMessage", "send", send_mail)
+    replace_if_imported("smtplib", "SMTP", "sendmail", send_mail)
 
 
 def measure_work(block: Block) -> tuple[int, int]:

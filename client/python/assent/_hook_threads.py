@@ -5,15 +5,13 @@ Python joins them at its exit, but uvicorn ends its process by raising the signa
 
 import asyncio
 import contextvars
-import functools
 import math
-import sys
 import threading
 import time
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from ._methods import replace_method
+from ._methods import replace_if_imported
 from ._scope import log
 
 NAME = "assent-hooks"
@@ -39,11 +37,5 @@ async def await_hooks(shut_down: Callable[..., Awaitable[None]], server: Any, /,
         log.error("the server stops before the on_commit() hooks of %d joined requests, which may be lost", count)
 
 
-@functools.cache
-def watch_server(kind: type) -> None:
-    replace_method(kind, "shutdown", await_hooks)
-
-
 def watch_shutdown() -> None:
-    if kind := getattr(sys.modules.get("uvicorn.server"), "Server", None):
-        watch_server(kind)
+    replace_if_imported("uvicorn.server", "Server", "shutdown", await_hooks)

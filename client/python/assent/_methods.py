@@ -22,6 +22,15 @@ def replace_method(owner: Any, name: str, replacement: Callable[..., Any]) -> No
     setattr(owner, name, method_async if inspect.iscoroutinefunction(replacement) else method)
 
 
+replace_once = functools.cache(replace_method)
+
+
+def replace_if_imported(module: str, kind: str, name: str, replacement: Callable[..., Any]) -> None:
+    """For a package that the application may import later, or never."""
+    if owner := getattr(sys.modules.get(module), kind, None):
+        replace_once(owner, name, replacement)
+
+
 def name_calling_module() -> str:
     """Call it in a replacement.  In a greenlet, the method may have no caller."""
     caller = sys._getframe(2).f_back

@@ -31,15 +31,16 @@ from ._handler_scope import HandlerScope, get_handler_scope, watch_asgi_call, wa
 from ._hook_threads import watch_shutdown
 from ._joined import JoinedRequest, Stack, record_exception
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths, read_keys
-from ._scope import Scope, Surroundings, background, check_strict, current, enter_scope, install_hooks
+from ._scope import Scope, Strict, Surroundings, background, check_strict, current, enter_scope, install_hooks
 from ._step_databases import DjangoAlias
 from ._steps import PATH, Steps
-from ._unseen_writes import check_policy
+from ._unseen_writes import Policy, check_policy
 
 __all__ = ["JoinMiddleware", "participant", "read_request", "saga_step", "tcc_step"]
 
 ADMISSION_SECONDS = 1.0  # then a joined request goes ahead, because an admitted one may be its caller
 SUCCESS = "_assent_success"  # an attribute of a response
+T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
 
 
@@ -254,6 +255,13 @@ def _count_pooled(alias: str) -> int:
     return int(options.get("max_size") or options.get("min_size", 4))  # the defaults of psycopg_pool
 
 
+def _read_setting(name: str, default: object, parse: Callable[[Any], T]) -> T:
+    try:
+        return parse(getattr(settings, name, default))
+    except ValueError as error:
+        raise ImproperlyConfigured(f"{name}: {error}") from None
+
+
 class JoinMiddleware:
     """Runs a request in the transaction of the service that has sent it.  Other requests pass unchanged.
 
@@ -267,10 +275,7 @@ class JoinMiddleware:
 
     def __init__(self, get_response: Callable[[HttpRequest], Any]) -> None:
         self._get_response = get_response
-        try:
-            self._is_strict = check_strict(getattr(settings, "ASSENT_STRICT", False))
-        except ValueError as error:
-            raise ImproperlyConfigured(f"ASSENT_STRICT: {error}") from None
+        self._is_strict: Strict = _read_setting("ASSENT_STRICT", False, check_strict)
         for module in _list_step_modules():
             importlib.import_module(module)
         self._steps = _get_steps() if _list_step_modules() else None
@@ -285,14 +290,8 @@ class JoinMiddleware:
         self._admission = threading.Semaphore(max(1, min(sizes) - 1)) if sizes else None
         watch_caches()
         watch_shutdown()
-        try:
-            self._unseen_writes = check_policy(getattr(settings, "ASSENT_UNSEEN_WRITES", "warn"))
-        except ValueError as error:
-            raise ImproperlyConfigured(f"ASSENT_UNSEEN_WRITES: {error}") from None
-        try:
-            self._required = RequiredPaths(getattr(settings, "ASSENT_REQUIRED", None))
-        except ValueError as error:
-            raise ImproperlyConfigured(f"ASSENT_REQUIRED: {error}") from None
+        self._unseen_writes: Policy = _read_setting("ASSENT_UNSEEN_WRITES", "warn", check_policy)
+        self._required = _read_setting("ASSENT_REQUIRED", None, RequiredPaths)
         self._keys = read_keys(getattr(settings, "ASSENT_PROPAGATION_KEY", None))
         self._client = getattr(settings, "ASSENT_CLIENT", None) or Client()
         if not isinstance(self._client, Client):
