@@ -283,6 +283,27 @@ def test_a_session_that_chooses_its_engine_gets_the_joined_connection(assent_cli
     bank.check(101, 100)
 
 
+def test_an_async_session_that_chooses_its_engine_gets_the_joined_connection(assent_node, bank):
+    class RoutingSession(orm.Session):
+        def get_bind(self, *_, **__):
+            return engine.sync_engine
+
+    async def credit(commits):
+        async with assent.AsyncClient(assent_node.url) as own, assent.sqlalchemy.begin_async(
+                own.transaction(strict=True, wait=90), binds, sync_session_class=RoutingSession) as session:
+            (await session.get(Account, bank.account)).balance += 1
+            await session.commit()
+            if not commits:
+                raise KeyError
+
+    engine = stacks.create_async_engine(bank.servers[0].url, poolclass=sqlalchemy.NullPool)
+    binds = {Account: ("postgresql", engine)}
+    for commits in False, True:
+        with contextlib.suppress(KeyError):
+            asyncio.run(credit(commits))
+    bank.check(101, 100)
+
+
 def test_the_first_message_of_a_process_that_outlives_its_atomic_is_logged(assent_node, receiver):
     program = """if True:
         import sys, assent, django.conf, django.db.transaction

@@ -2,10 +2,10 @@
 
 import contextlib
 import weakref
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from sqlalchemy import Connection, Engine, event, util
+from sqlalchemy import Engine, event, util
 from sqlalchemy.orm import Session, make_transient
 
 from . import AsyncTransaction, Transaction
@@ -27,17 +27,19 @@ def _list_engines(binds: Mapping[Any, tuple[str, E]]) -> list[tuple[str, E]]:
     return sorted(dict.fromkeys(binds.values()), key=lambda bind: bind[0])
 
 
-def _choose_factory(factory: E | None, default: E, binds: Mapping[Any, tuple[str, object]]) -> E:
+def _open_session(factory: Any, default: Any, binds: Mapping[Any, Any], connections: Any, options: Any) -> Any:
     for _, engine in binds.values() if factory is None else ():
         check_factories(engine, "pass it to assent.sqlalchemy.begin() as `factory`")
-    return factory or default
+    bound = {key: connections[bind] for key, bind in binds.items()}
+    options = {"bind": None, "expire_on_commit": False} | options
+    return (factory or default)(binds=bound, join_transaction_mode="create_savepoint", **options)
 
 
-def _replace_engines(session: Session, connections: Mapping[Any, Connection]) -> None:
+def _replace_engines(session: Session, connections: Iterable[Any]) -> None:
     """A class with its own `get_bind()`, such as that of Flask-SQLAlchemy, may ignore `binds`."""
     if type(session).get_bind is not Session.get_bind:
-        get_bind = session.get_bind
-        vars(session)["get_bind"] = lambda *args, **options: connections.get(bind := get_bind(*args, **options), bind)
+        get_bind, joined = session.get_bind, {one.engine: one for one in connections}
+        vars(session)["get_bind"] = lambda *args, **options: joined.get(bind := get_bind(*args, **options), bind)
 
 
 @contextlib.contextmanager
@@ -89,12 +91,9 @@ def begin(
             tx = stack.enter_context(transaction)
             for (resource, _), connection in connections.items():
                 tx.join(resource, connection)
-            bound: dict[Any, Any] = {key: connections[bind] for key, bind in binds.items()}
-            options = {"bind": None, "expire_on_commit": False} | options
-            open_session: Callable[..., Session] = _choose_factory(factory, Session, binds)
-            with open_session(binds=bound, join_transaction_mode="create_savepoint", **options) as session:
+            with _open_session(factory, Session, binds, connections, options) as session:
                 session.info["assent"] = tx
-                _replace_engines(session, {engine: connection for (_, engine), connection in connections.items()})
+                _replace_engines(session, connections.values())
                 watch_inserts(session)
                 with hooks.defer(session):
                     yield session
@@ -122,11 +121,9 @@ async def begin_async(
             tx = await stack.enter_async_context(transaction)
             for (resource, _), connection in connections.items():
                 await tx.join(resource, connection)
-            bound: dict[Any, Any] = {key: connections[bind] for key, bind in binds.items()}
-            options = {"bind": None, "expire_on_commit": False} | options
-            open_session: Callable[..., AsyncSession] = _choose_factory(factory, AsyncSession, binds)
-            async with open_session(binds=bound, join_transaction_mode="create_savepoint", **options) as session:
+            async with _open_session(factory, AsyncSession, binds, connections, options) as session:
                 session.info["assent"] = tx
+                _replace_engines(session.sync_session, (one.sync_connection for one in connections.values()))
                 watch_inserts(session.sync_session)
                 with hooks.defer(session.sync_session):
                     yield session
