@@ -340,3 +340,10 @@ def test_uvicorn_waits_for_the_hooks_of_joined_requests(client, resources, caplo
         stopped.result()
     until(lambda: len(events) == 2, "the hook has run")
     assert events == ["hook", "end"]
+
+
+def test_the_exit_of_a_process_names_the_hooks_for_which_it_waits():
+    """As in a worker of gunicorn, which is killed after its graceful timeout."""
+    program = "import threading, assent._hook_threads as hooks; hooks.start_hooks(threading.main_thread().join, 'order-7')"
+    ended = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=120, check=True)
+    assert "waits for the hooks of 1 joined requests" in ended.stderr and "order-7" in ended.stderr

@@ -17,12 +17,13 @@ TASK = "queues a Celery task"
 EXEMPT_MODULES = INCIDENTAL_MODULES | {"django.db.backends.base.base"}  # the last runs on_commit() hooks
 EARLY = (
     "a joined request changes data and then {} before its caller commits, so other processes do not see that data "
-    "yet, and a rollback undoes only the data: use the outbox or Django's on_commit(), or declare an independent "
-    "effect with assent.outside()"
+    "yet, and a rollback undoes only the data: use the outbox, or Django's on_commit() for work that may be lost, or "
+    "declare an independent effect with assent.outside()"
 )
 HELD = (
     "a handler queues a Celery task while its guarded block waits for the response, so the task may miss its rows: "
-    "queue it in on_commit() or after_commit, or declare an independent task with assent.outside()"
+    "use the outbox, or on_commit() or after_commit for a task that may be lost, or declare an independent task with "
+    "assent.outside()"
 )
 
 

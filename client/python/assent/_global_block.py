@@ -99,7 +99,7 @@ async def run_global(
             finally:
                 await tx._release()
         if tx._late_hooks:
-            start_hooks(tx._run_late_hooks)
+            start_hooks(tx._run_late_hooks, tx.xid)
         if not (may_confirm := tx._may_block_callbacks()):
             tx.state = await await_end(transport, tx.state, max(deadline, time.monotonic() + tx._min_wait))
         if tx._has_children and tx._has_nested:

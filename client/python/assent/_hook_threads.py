@@ -4,6 +4,7 @@ Python joins them at its exit, but uvicorn ends its process by raising the signa
 """
 
 import asyncio
+import contextlib
 import contextvars
 import math
 import threading
@@ -15,27 +16,42 @@ from ._methods import replace_if_imported
 from ._scope import log
 
 NAME = "assent-hooks"
+WAITING = (
+    "the shutdown waits for the hooks of %d joined requests (%s), which are lost if the process is killed before "
+    "their callers commit: use the outbox for work that must not be lost"
+)
 
 
-def start_hooks(run_hooks: Callable[[], None]) -> None:
-    threading.Thread(target=contextvars.copy_context().run, args=[run_hooks], name=NAME, daemon=False).start()
+def start_hooks(run_hooks: Callable[[], None], xid: str) -> None:
+    thread = threading.Thread(target=contextvars.copy_context().run, args=[run_hooks], name=NAME, daemon=False)
+    vars(thread)["xid"] = xid
+    thread.start()
 
 
-def count_threads() -> int:
-    return sum(thread.name == NAME for thread in threading.enumerate())
+def list_xids() -> list[str]:
+    return [vars(thread)["xid"] for thread in threading.enumerate() if thread.name == NAME]
+
+
+def report_wait() -> None:
+    """A process that is killed can report nothing."""
+    if xids := list_xids():
+        log.warning(WAITING, len(xids), ", ".join(xids))
 
 
 async def await_hooks(shut_down: Callable[..., Awaitable[None]], server: Any, /, *args: Any, **options: Any) -> None:
     seconds = getattr(server.config, "timeout_graceful_shutdown", None)
     deadline = math.inf if seconds is None else time.monotonic() + seconds
     await shut_down(server, *args, **options)
-    if count := count_threads():
-        log.info("the shutdown waits for the hooks of %d joined requests", count)
-    while count_threads() and not server.force_exit and time.monotonic() < deadline:
+    report_wait()
+    while list_xids() and not server.force_exit and time.monotonic() < deadline:
         await asyncio.sleep(0.05)
-    if count := count_threads():
-        log.error("the server stops before the on_commit() hooks of %d joined requests, which may be lost", count)
+    if xids := list_xids():
+        log.error("the server stops before the on_commit() hooks of %d joined requests, which may be lost", len(xids))
 
 
 def watch_shutdown() -> None:
     replace_if_imported("uvicorn.server", "Server", "shutdown", await_hooks)
+
+
+with contextlib.suppress(AttributeError, RuntimeError):  # the public atexit follows the end of all threads
+    threading._register_atexit(report_wait)  # type: ignore[attr-defined]
