@@ -394,7 +394,10 @@ def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *detai
                 f"the outermost atomic() of {wrapper.alias!r} has rolled back without an exception, after "
                 "set_rollback() or a caught database error"
             )
-            if wrapper.settings_dict["ATOMIC_REQUESTS"] or scope.has_strict_setting:
+            is_refused = wrapper.settings_dict["ATOMIC_REQUESTS"] or scope.has_strict_setting
+            if isinstance(scope, Block) and scope.step is None:  # only the vote reports it, and no error response
+                scope.suspect(message, is_certain=is_refused)
+            elif is_refused:
                 scope.fail(message)
             else:
                 warn_once(f"{message}, and the joined request may still commit: ASSENT_STRICT makes this an error")
