@@ -38,11 +38,11 @@ from ._propagation import (
     names_path,
     verify_invitation,
 )
-from ._savepoints import has_changes, has_work
+from ._savepoints import explain_no_write, has_changes, has_work
 from ._scope import Scope, Strict, current, log, warn_once
 from ._transaction import AsyncTransaction, BaseTransaction, Transaction
 from ._transport import quote
-from ._unseen_writes import SEVERAL, SNAPSHOT, TABLES_HEADER, Policy, check_deferred_triggers, list_views
+from ._unseen_writes import DECLARATION, SEVERAL, SNAPSHOT, TABLES_HEADER, Policy, check_deferred_triggers, list_views
 
 Stack = contextlib.AsyncExitStack[bool | None]
 
@@ -54,6 +54,10 @@ REDIRECTED = (
 FOUND = (
     "a joined request has written and then responds with 302, which may also lead to a login or an error page: respond "
     "with 303 after a success, and with an error status after a failure"
+)
+UNDONE_COMMIT = (
+    "the joined request {} has committed a write and then responds with {}, which rolls that write back.  If it must "
+    "stay, as the record of a declined attempt, make it in assent.outside() with a new session or another alias"
 )
 NO_WRITE = (
     "the joined request {} has left no write after a caught error, a rollback or an invalid form, but reports success, "
@@ -164,6 +168,13 @@ class JoinedRequest:
             and has_changes(scope)
         )
 
+    def _has_committed_write(self) -> bool:
+        """In the application's view.  A session that is still open may not have done so."""
+        assert self.tx is not None
+        owners = [member.local.owner for member in self.tx._members]
+        idle = [owner for owner in owners if not getattr(owner, "in_nested_transaction", bool)()]
+        return any(explain_no_write(self.tx._scope, owner) is None for owner in idle)
+
     def _is_mere_lookup(self) -> bool:
         """Whether its rollback loses nothing, and it cannot have missed a write of its transaction."""
         assert self.tx is not None
@@ -205,6 +216,8 @@ class JoinedRequest:
         if not is_success and not self._has_redirected_after_work(status, location):
             if status in KEEPS_METHOD and has_work(self.tx._scope) and not keeps_path(location, self._list_paths()):
                 warn_once(REDIRECTED.format(route, status))
+            if 400 <= status < 500 and self._unseen_writes != "allow" and self._has_committed_write():
+                warn_once(UNDONE_COMMIT.format(f"{self._request.method} {route}", status) + DECLARATION)
             is_lookup = status == NOT_FOUND and self._is_mere_lookup()
             await self.roll_back(UnsuccessfulResponse())
             if is_lookup and not self.headers:
