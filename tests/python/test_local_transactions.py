@@ -1,16 +1,21 @@
-"""Ordinary handlers whose local transactions may become one without a warning, and the similar ones that get it."""
+"""Which local transactions of a handler may become one without a warning, and what an error response does to them."""
 import contextlib
+import secrets
 
 import django.apps.registry
 import django.db
 import pytest
+import sqlalchemy
 import test_strict_all
 from django.db import connections, models, transaction
 from sqlalchemy import orm
 from stacks import Account, expect_report
 from test_joined_requests import SEVERAL
 from test_propagation import for_services
-from test_scope import UPDATE
+from test_scope import READ, UPDATE
+from test_strict_all import run_local
+
+import assent
 
 caller, client, service = test_strict_all.caller, test_strict_all.client, test_strict_all.service
 no_atomic_requests, settings = test_strict_all.no_atomic_requests, test_strict_all.settings
@@ -76,3 +81,58 @@ def test_a_view_may_write_several_objects_without_atomic(caller, service, no_ato
                 assert caller.http.post("/hook").status_code == 200
     finally:
         service.server.run("drop table club_members, club")
+
+
+@for_services("fastapi-psycopg")
+@pytest.mark.parametrize("balance, report", [(1, ""), (sqlalchemy.extract("day", sqlalchemy.func.now()), "logged")])
+def test_a_second_session_may_write_values_of_the_application(caller, service, caplog, balance, report):
+    def open_accounts(_):
+        for value in 1, balance:
+            with orm.Session(service.engine) as session, session.begin():
+                session.add(Account(id=secrets.token_hex(8), balance=value))
+
+    service.then = open_accounts
+    with expect_report(report, SEVERAL, caplog), caller.client.transaction(wait=90):
+        caller.http.post("/hook")
+
+
+@for_services("fastapi-psycopg", "django-wsgi")
+def test_a_refusal_that_undoes_a_commit_is_logged(caller, service, settings, no_atomic_requests, caplog):
+    def commit():
+        run_local(service, update)
+
+    def roll_back():
+        with contextlib.suppress(Exception):
+            run_local(service, update, "select missing")
+
+    def keep():
+        with assent.outside(independent=True):
+            service.server.run(update)
+
+    def leave_open():
+        sessions.append(session := orm.Session(service.engine))
+        session.execute(sqlalchemy.text(update))
+
+    update, sessions = UPDATE.format(caller.account), []
+    for work, status, settings.policy, settings.strict, report in [
+            (commit, 402, "warn", False, "logged"), (commit, 402, "refuse", "all", "logged"), (commit, 402, "allow", False, ""),
+            (commit, 500, "warn", False, ""), (roll_back, 402, "warn", False, ""), (keep, 402, "warn", False, ""),
+            (lambda: run_local(service, READ.format(caller.account)), 402, "warn", False, ""),
+            *[(leave_open, 402, "warn", False, "")] * bool(service.engine)]:
+        service.then = lambda _: work() or service.respond(status)
+        with expect_report(report, "has committed a write", caplog), pytest.raises(assent.Error, match=f"with {status}$"):
+            with caller.client.transaction(wait=90):
+                caller.http.post("/hook")
+    assert service.server.balance(caller.account) == 101
+
+
+@for_services("django-wsgi")
+def test_set_rollback_is_not_the_cause_of_an_error_response(caller, service, caplog):
+    """Django REST framework calls it for each of its exceptions."""
+    service.then = lambda alias: transaction.set_rollback(True, alias) or service.respond(status)
+    status = 400
+    with expect_report("", "has committed a write", caplog):
+        caller.check_refusal("responded with 400$")
+    status = 404
+    with caller.debit():
+        assert caller.http.get("/hook").status_code == 404

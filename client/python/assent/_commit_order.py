@@ -4,10 +4,9 @@ import re
 from collections.abc import Collection, Sequence
 
 from ._scope import warn_once
-from ._sql_text import LOCKING_READ, NAME
+from ._sql_text import LOCKED_TABLE, LOCKING_READ
 
 LOCK = re.compile(rf"{LOCKING_READ.pattern}|_xact_lock\w*\s*\(|^lock\s")
-LOCKED_TABLE = re.compile(rf"\b(?:from|join)\s+{NAME}")
 SHARED_LOCK = re.compile(r"\bfor\s+share\b|\block\s+in\s+share\b")
 REMEDY = "lock each row in its own database, with SELECT FOR UPDATE"
 NO_ORDER = (

@@ -207,6 +207,11 @@ def stop_watching(wrapper: Any) -> None:
         watch.note_rollback()
 
 
+def is_of_orm() -> bool:
+    """Whether it is running the statement.  Its Now() is the time of the statement, and not of the transaction."""
+    return is_incidental({"django.db.models.sql.compiler"})
+
+
 def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **options: Any) -> Any:
     wrapper, sql, scope = cursor.db, next(iter(args), ""), find_scope()
     try:
@@ -220,7 +225,8 @@ def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **option
     check_other_connection(wrapper.connection, wrapper.vendor, wrapper.settings_dict["NAME"], sql, is_write)
     is_write &= wrapper.in_atomic_block
     if scope is not None:
-        follow_statement(wrapper, wrapper.connection, lambda: describe_alias(wrapper), sql, is_write)
+        rows = cursor.cursor.rowcount if getattr(execute, "__name__", "") == "_execute" else -1
+        follow_statement(wrapper, wrapper.connection, lambda: describe_alias(wrapper), sql, is_write, rows, is_of_orm)
     if is_write:
         if wrapper in blocks and scope is not None:
             record_effect(scope, Effect("write", f"a write to {describe_alias(wrapper)}", wrapper))

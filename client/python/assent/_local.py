@@ -33,7 +33,6 @@ from ._sql_text import WRITE, calls_routine, has_writing_clause, read_start, rea
 from ._unseen_writes import TableUsage, check_outside_rows
 
 IN_USE = "another block is using the connection: give each thread or task one of its own, as from a pool"
-DJANGO_ORM = {"django.db.models.sql.compiler"}  # unlike other SQL, its own uses the time of the statement
 CLIENT_ERRORS = range(2000, 3000)  # of MariaDB and MySQL
 HAS_TRANSACTION = "the connection already has a transaction: commit or roll it back first"
 LATE_WRITE = (
@@ -91,12 +90,22 @@ def check_other_connection(driver: object, kind: str, name: object, sql: object,
         check_consumer_write(f"the database {name!r}")
 
 
-def follow_statement(connection: object, driver: object, label: Callable[[], str], sql: object, is_write: bool) -> None:
-    """A framework's `connection` has run `sql` in a block."""
+def follow_statement(
+    connection: object,
+    driver: object,
+    label: Callable[[], str],
+    sql: object,
+    is_write: bool,
+    rows: int,
+    is_timeless: Callable[[], bool],
+) -> None:
+    """A framework's `connection` has run `sql` in a block.  `is_timeless` says that it has no use for now()."""
     commands = parse_savepoints(sql)
     if (local := enlisted.get(id(driver))) is not None:
         local.has_statements = True
         local.database.check_isolation(str(sql))
+        if local.usage is not None:
+            local.usage.note_rows(rows)
         if local.overwrites is not None:
             if local.overwrites.is_reading and not is_write:
                 return
@@ -110,7 +119,7 @@ def follow_statement(connection: object, driver: object, label: Callable[[], str
         if local.has_hidden_write and local.has_written:  # a function's settings also affect later queries
             local.writing_transactions = local.transactions
         elif is_write:
-            is_harmless = local.transactions > 1 and not local.has_snapshot() and is_incidental(DJANGO_ORM)
+            is_harmless = local.transactions > 1 and not local.has_snapshot() and is_timeless()
             local.writing_transactions = (local.writing_transactions or 1) if is_harmless else local.transactions
         local.note_row_count(str(sql), is_write)
         if local.undone_xid and "skip locked" in str(sql).lower():

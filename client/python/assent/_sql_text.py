@@ -1,5 +1,6 @@
 """Reads SQL without taking its values and comments for names or keywords."""
 
+import itertools
 import re
 
 # The group has what must stay.
@@ -24,6 +25,9 @@ WRITE = re.compile(
     rf"\s+(?:(?:ignore|low_priority|only)\s+)*{NAME}"
 )
 WORD = re.compile(r"[\w$]+")
+LOCKED_TABLE = re.compile(rf"\b(?:from|join)\s+{NAME}")
+WIDENING_WORDS = {"select", "from", "join", "using", "or", "xor", "not", "any", "some", "case", "skip"}
+SEPARATORS = str.maketrans(dict.fromkeys('`".()', " ") | {"=": " = "})
 LOCKING_READ = re.compile(r"\bfor\s+(?:no\s+key\s+)?(?:update|share)\b|\block\s+in\s+share\b")
 INCREMENT = re.compile(r"""\b(\w+)[`"]?\s*=\s*\(*(?:[`"\w]+\.)?[`"]?\1\b""")
 UNLOCK = re.compile(r"\b(?:pg_advisory_unlock\w*|release_lock|release_all_locks)\s*\(")
@@ -46,6 +50,20 @@ def split_condition(text: str) -> tuple[str, str]:
     """Before the first `where` of a statement in lower case."""
     start = next((found.start() for found in WORD.finditer(text) if found[0] == "where"), len(text))
     return text[:start], text[start:]
+
+
+def read_locked_row(text: str) -> tuple[str, set[str]] | None:
+    """The table and the columns with `=` in the condition, if the statement is simple and locks what it finds."""
+    words = WORD.findall(text)
+    form = [word for word in words if word in WIDENING_WORDS]
+    if words[:1] == ["select"]:
+        found = LOCKED_TABLE.search(text) if form == ["select", "from"] and LOCKING_READ.search(text) else None
+    else:
+        found = WRITE.match(text) if (words[:1], form) in ((["update"], []), (["delete"], ["from"])) else None
+    if found is None or ";" in text.rstrip("; \n") or "||" in (condition := split_condition(text)[1]):
+        return None
+    pairs = itertools.pairwise(condition.translate(SEPARATORS).split())
+    return found[1], {one for one, sign in pairs if sign == "=" and one in words}
 
 
 def has_writing_clause(sql: object) -> bool:

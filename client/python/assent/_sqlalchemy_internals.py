@@ -112,6 +112,15 @@ def is_row_update(mapper: Any, identity: tuple[object, ...], statement: object, 
     return [tuple(row.get(column._label) for column in mapper.primary_key) for row in rows] == [identity]
 
 
+def has_only_given_values(context: Any) -> bool:
+    """Whether SQLAlchemy has built the write, and knows of no value that the server computes, except for the key."""
+    if context is None or not context.is_crud:
+        return False
+    return all(
+        column.primary_key for column in (*context.compiled.postfetch, *(context.compiled.implicit_returning or ()))
+    )
+
+
 def has_autocommit_level(connection: Connection) -> bool:
     return connection._is_autocommit_isolation()
 

@@ -26,7 +26,7 @@ from ._sql_text import read_start
 from ._sqlalchemy_drops import forget_detached, watch_detached
 from ._sqlalchemy_hooks import create_server, describe_engine, end_watch, is_autocommit
 from ._sqlalchemy_hooks import find_watch as find_connection_watch
-from ._sqlalchemy_internals import listen_to_changes, listen_to_closing, renew_savepoint
+from ._sqlalchemy_internals import has_only_given_values, listen_to_changes, listen_to_closing, renew_savepoint
 
 WATCH = "_assent_watch"  # of a SessionTransaction
 WRITERS_MAX = 8
@@ -282,7 +282,8 @@ def record_write(connection: Connection, cursor: Any, sql: str, parameters: obje
     is_write = has_written(cursor, sql) or (context is not None and context.is_crud and cursor.rowcount != 0)
     check_other_connection(driver, connection.dialect.name, connection.engine.url.database, sql, is_write)
     if scope is not None:
-        follow_statement(connection, driver, lambda: describe_engine(connection.engine), sql, is_write)
+        rows, is_plain = -1 if many else cursor.rowcount, functools.partial(has_only_given_values, context)
+        follow_statement(connection, driver, lambda: describe_engine(connection.engine), sql, is_write, rows, is_plain)
     if not is_write:
         is_empty_write = cursor.rowcount == 0 and read_start(sql, 6) in ("update", "delete")
         if is_empty_write and connection.dialect.name in ("mysql", "mariadb") and (markers := find_markers(driver)):

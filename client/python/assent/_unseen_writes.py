@@ -7,6 +7,7 @@ whole database counts as one table.
 
 import collections
 import contextlib
+import functools
 import re
 import time
 import weakref
@@ -27,6 +28,7 @@ from ._sql_text import (
     WORD,
     WRITE,
     calls_routine,
+    read_locked_row,
     read_start,
     split_condition,
     strip_values,
@@ -57,6 +59,10 @@ TABLES = "select distinct lower(table_name) as assent_name from information_sche
 VIEWS = """
     select lower(table_name) as assent_name from information_schema.views
     where table_schema {} and table_schema not in ('pg_catalog', 'information_schema')
+"""
+KEYS = """
+    select table_schema, constraint_name, lower(column_name) as assent_name from information_schema.key_column_usage
+    where table_schema {{}} and lower(table_name) = '{}' and position_in_unique_constraint is null
 """
 PREPARED_WRITES = """
     select 1 from pg_catalog.pg_locks join pg_catalog.pg_class c on c.oid = relation
@@ -142,6 +148,7 @@ expiries: dict[str, float] = {}  # by resource, of both
 rechecks: dict[str, float] = {}  # by resource: the earlier expiry of a search that has found no such object
 # By resource: the words that have caused a search for such objects, since each might have been the name of a new one.
 known_words: dict[str, set[str]] = {}
+unique_keys: dict[tuple[str, str], list[set[str]]] = {}  # by resource and table: the columns of each
 views: dict[str, tuple[float, set[str]]] = {}  # by database: their names, after the time at which those expire
 trigger_checks: dict[str, float] = {}  # by database: until when it counts as having no deferred trigger that writes
 outside_tables: set[str] = set()  # those into which blocks have inserted in `outside()`
@@ -324,6 +331,8 @@ class Tables:
         assert local.markers is not None
         local.usage = usage = TableUsage(self, (*resource, local.name_database()), local.has_snapshot())
         local.markers.observe = usage.observe
+        if local.has_framework:  # which reports the numbers of rows
+            local.markers.preceding.append(functools.partial(usage.inspect_keys, local))
         self._usages.append(usage)
         return usage
 
@@ -361,6 +370,7 @@ class TableUsage:
         self._tables, self._has_snapshot = tables, has_snapshot
         self._reads: collections.deque[str] = collections.deque(maxlen=READS_MAX)  # without a lock
         self._stale: dict[str, bool] = {}  # the tables that a step has changed, with whether they were read before
+        self._expected_miss = ""  # the warning for the running statement, unless it finds its row
 
     def _has_read(self, table: str) -> bool:
         return any(table in text and table in WORD.findall(text) for text in self._reads.copy())
@@ -389,6 +399,22 @@ class TableUsage:
                 with contextlib.suppress(database.connection.DatabaseError):
                     self._is_contended[table] = await database.execute("xa recover") is not None
 
+    async def inspect_keys(self, local: "Local", sql: str) -> None:
+        """Once for each table, before a statement that would otherwise be reported."""
+        tables, resource = self._tables, self.names[0]
+        if tables._unseen and tables.policy != "allow" and (row := read_locked_row(strip_values(sql).lower().lstrip())):
+            table, keys = row[0], collections.defaultdict[object, set[str]](set)
+            if (resource, table) not in unique_keys and hash_table(resource, table) in tables._unseen:
+                for schema, constraint, column in await read_catalog(local, KEYS.format(table), ""):
+                    keys[schema, constraint].add(column)
+                unique_keys[resource, table] = list(keys.values())
+
+    def note_rows(self, count: int = -1) -> None:
+        """After a statement.  If another request had changed the row that it has locked, it would have waited."""
+        miss, self._expected_miss = self._expected_miss, ""
+        if miss and count != 1:
+            self._tables.report(miss)
+
     def observe(self, sql: str) -> None:
         """The application is about to run `sql`."""
         tables, resource = self._tables, self.names[0]
@@ -401,6 +427,7 @@ class TableUsage:
         written = {table for table in named if not table.startswith("assent_")}
         if not written and ("assent_" in text or "pg_catalog." in text):
             return
+        self.note_rows()  # the framework has not seen the end of the previous one
         is_request = tables._block.is_joined and tables._block.step is None
         if is_request and tables.policy != "allow":
             self._follow_checks(text)
@@ -467,8 +494,12 @@ class TableUsage:
     def _check(self, text: str, overwritten: str | None) -> None:
         """`overwritten` is the table of an update that does not add to the old value."""
         resource, unseen, words = self.names[0], self._tables._unseen, sorted(set(WORD.findall(text)))
-        if table := next((word for word in words if hash_table(resource, word) in unseen), None):
-            self._tables.report(UNSEEN.format(f"the table {table} at {resource}"))
+        changed, row = [word for word in words if hash_table(resource, word) in unseen], read_locked_row(text)
+        if row and changed == [row[0]] and any(key <= row[1] for key in unique_keys.get((resource, row[0]), ())):
+            self._expected_miss = UNSEEN.format(f"the table {changed.pop()} at {resource}")
+            self._tables._block.final_checks[self] = self.note_rows
+        if changed:
+            self._tables.report(UNSEEN.format(f"the table {changed[0]} at {resource}"))
         elif {ANY, hash_table(resource, ANY)} & unseen and DATA_STATEMENT.search(text):
             self._tables.report(UNSEEN.format(f"the database {resource}"))
         elif has_writes(unseen, resource) and is_indirect.get(resource, hash_table(resource, ANY) in unseen):

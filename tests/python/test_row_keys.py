@@ -1,0 +1,91 @@
+"""A statement that locks a row by its key and finds it has missed no write of another request."""
+import secrets
+
+import pytest
+import sqlalchemy
+import test_strict_all
+from django.db import connections
+from sqlalchemy import orm
+from sqlalchemy.ext.asyncio import AsyncSession
+from stacks import Account, DjangoAccount, enter, expect_report, resolve
+from test_joined_requests import run_locally
+from test_propagation import KINDS, for_services
+from test_scope import UPDATE
+
+from assent import _sql_text, _unseen_writes
+from assent._blocking import run
+
+caller, client, service = test_strict_all.caller, test_strict_all.client, test_strict_all.service
+settings = test_strict_all.settings
+UNSEEN = "does not see that change"
+
+
+@pytest.fixture(autouse=True)
+def hide_indirect_objects(monkeypatch):
+    """Other tests leave routines and views."""
+    monkeypatch.setattr(_unseen_writes, "is_indirect", {})
+    monkeypatch.setattr(_unseen_writes, "INDIRECT_OBJECTS", _unseen_writes.INDIRECT_OBJECTS.replace("limit 1", "limit 0"))
+
+
+@for_services(*KINDS)
+def test_two_requests_may_lock_and_change_different_rows(caller, service, settings, caplog):
+    async def credit(alias):
+        if service.engine is None:
+            account = DjangoAccount.objects.using(alias).select_for_update().get(id=name)
+            account.balance += 1
+            return account.save()
+        async with enter((AsyncSession if service.engine.dialect.is_async else orm.Session)(service.engine)) as session:
+            (await resolve(session.get(Account, name, with_for_update=True))).balance += 1
+            await resolve(session.commit())
+
+    service.server.run("insert into account values (%s, 100)", [other := secrets.token_hex(8)])
+    service.then = credit if "async" in service.kind else lambda alias: run(credit(alias))
+    settings.strict = "all"
+    with expect_report("", "do both in one request", caplog), caller.client.transaction(wait=90):
+        for name in caller.account, other:
+            assert caller.http.post("/hook").status_code == 200
+    assert service.server.balance(caller.account) == service.server.balance(other) == 101
+
+
+@for_services("fastapi-asyncpg", "django-asgi")
+def test_any_other_statement_may_miss_a_row(caller, service, caplog):
+    locking, name = "select balance from account where {} for update", caller.account
+    for statement, report in [
+            (UPDATE.format(name), ""), (locking.format(f"id = '{name}' and balance > 0"), ""),
+            (UPDATE.format("{0}"), "logged"), (locking.format("id = '{0}'"), "logged"),
+            (locking.format(f"id in ('{name}', '{{0}}')"), "logged"), (f"select 1 from account where id = '{name}'", "logged"),
+            (locking.format("balance = 100").replace(" for", " limit 1 for"), "logged")]:
+        new = secrets.token_hex(8)
+        with expect_report(report, UNSEEN, caplog), caller.client.transaction(wait=90):
+            for sql in f"insert into account values ('{new}', 100)", statement.format(new):
+                run_locally(service, [sql])
+                assert caller.http.post("/hook").status_code == 200
+
+
+@for_services("fastapi-psycopg", "django-asgi")
+def test_a_statement_on_the_drivers_connection_has_no_count(caller, service, caplog):
+    def update(alias):
+        if service.engine is None:
+            connections[alias].connection.cursor().execute(UPDATE.format(new))
+        else:
+            with service.engine.begin() as connection:
+                connection.execute(sqlalchemy.text("select 1"))
+                connection.connection.cursor().execute(UPDATE.format(new))
+
+    run_locally(service, [f"insert into account values ('{(new := secrets.token_hex(8))}', 100)"])
+    with expect_report("logged", UNSEEN, caplog), caller.client.transaction(wait=90):
+        caller.http.post("/hook")
+        service.then = update
+        caller.http.post("/hook")
+
+
+@pytest.mark.parametrize("text, expected", [
+    ('select * from "s"."t" where ("t"."a" = $1 and b=$2 and c >= 1) limit 21 for update', ("t", {"a", "b"})),
+    ("update `t` set c = 1 where `t`.`a` = ", ("t", {"a"})), ("delete from t where a = 1", ("t", {"a"})),
+    ("select * from t where a = 1", None), ("select * from t where a = 1 for update skip locked", None),
+    ("update t set c = 1 where a = 1 or a = 2", None), ("update t set c = 1 where not a = 1", None),
+    ("update t set c = 1 where a = any($1)", None), ("update t set c = (select max(c) from t) where a = 1", None),
+    ("update t set c = u.c from t u where t.a = 1", None), ("update t set c = 1 where a = 1; delete from t", None),
+    ("select * from t join u on true where a = 1 for update", None), ("insert into t values (1)", None)])
+def test_the_columns_by_which_a_statement_locks(text, expected):
+    assert _sql_text.read_locked_row(text) == expected
