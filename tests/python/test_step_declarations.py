@@ -1,37 +1,21 @@
-"""What a step refuses at its declaration, at the service's start and before it runs, and what a deployment may change."""
+"""What a step refuses at its declaration, at the service's start and before it runs, and the warnings of its callbacks."""
 import asyncio
-import collections
 import contextlib
 import contextvars
-import dataclasses
-import datetime
-import enum
 import functools
 import inspect
 import secrets
-import sqlite3
-import threading
-import types
 import typing
-import uuid
-import zoneinfo
-from decimal import Decimal
 
-import asgiref.local
 import django.conf
 import django.core.exceptions
-import django.db.models
-import django.http
 import fastapi
-import pydantic
 import pytest
 import sqlalchemy
 import stacks
 import starlette.applications
 import uvicorn
-from django.utils.datastructures import MultiValueDict
 from processes import until
-from requests.structures import CaseInsensitiveDict
 from sqlalchemy import orm
 from test_frameworks import serve_asgi
 from test_propagation import KEY, create_http
@@ -40,12 +24,11 @@ import assent
 import assent.django
 import assent.fastapi
 import assent.testing
-from assent import _sqlalchemy, _values
+from assent import _sqlalchemy
 from assent._blocking import run
 from assent._step_checks import Trial
 
 ENGINE = sqlalchemy.create_engine("sqlite://")
-FARE = 1
 
 
 def undo(session):
@@ -141,264 +124,6 @@ def test_a_step_must_be_known_when_the_service_starts(monkeypatch):
     monkeypatch.setattr(django.conf.settings, "ASSENT_STEPS", ["other"], raising=False)
     with pytest.raises(django.core.exceptions.ImproperlyConfigured, match=f"add '{__name__}' to ASSENT_STEPS"):
         assent.django.saga_step(compensate=undo)(undo)
-
-
-class Colour(enum.StrEnum):
-    RED = "red"
-
-
-@dataclasses.dataclass
-class Line:
-    price: Decimal
-    next: "Line | None" = None
-
-
-@dataclasses.dataclass
-class Cart:
-    price: int
-    discount = 0  # not a field
-
-    @functools.cached_property
-    def total(self):
-        return self.price - self.discount
-
-
-def test_an_attribute_of_a_dataclass_that_is_not_a_field_causes_a_warning(caplog):
-    cart = Cart(20)
-    assert cart.total == 20 and _values.store(cart, [Cart]) == {"price": 20} and "Cart" not in caplog.text
-    cart.discount = 10
-    assert _values.store(cart, [Cart]) == {"price": 20} and "Cart.discount is not a field" in caplog.text
-
-
-def test_an_enum_with_numbers_can_be_a_key():
-    zone = enum.IntEnum("Zone", "VALLEY SUMMIT")
-    assert list(map(repr, _values.load(_values.store({zone.SUMMIT: 3}, [dict[zone, int]]), dict[zone, int]))) == [repr(zone(2))]
-
-
-@pytest.mark.parametrize("member, kind", [(Colour.RED, str), (django.db.models.TextChoices("Size", "S").S, str | None),
-                                          (django.db.models.IntegerChoices("Rank", "LOW").LOW, int)])
-def test_a_member_that_acts_as_its_value_can_stand_for_it(member, kind):
-    assert _values.load(_values.store(member, [kind]), kind) == member
-
-
-@pytest.mark.parametrize("key", [True, 0.5, None, 1])
-def test_the_refusal_of_a_key_names_the_remedy(key):
-    with pytest.raises(_values.Mismatch, match="type of its keys"):
-        _values.store([{key: 1}], [list[dict]])
-
-
-def test_a_dictionary_with_lookups_of_its_own_causes_a_warning(caplog):
-    for given in collections.OrderedDict(a=1), types.MappingProxyType({"a": 1}):
-        assert _values.store(given, [dict]) == {"a": 1} and "lookups" not in caplog.text
-    for given in collections.Counter(a=1), MultiValueDict({"a": [2, 1]}), CaseInsensitiveDict(a=1):
-        assert _values.store(given, [dict]) == {"a": 1} and f"{type(given).__name__} as a plain dict" in caplog.text
-
-
-@pytest.mark.parametrize("base", [str, list, tuple])
-def test_a_value_with_an_equality_of_its_own_causes_a_warning(caplog, base):
-    for name, members in ("Label", {}), ("Plate", {"__eq__": lambda *_: True}):
-        _values.store(type(name + base.__name__, (base,), members)("ab"), [base])
-    assert f"Plate{base.__name__} as a plain" in caplog.text and "Label" not in caplog.text
-
-
-def test_a_zone_of_another_library_causes_a_warning(caplog):
-    class Summer(datetime.tzinfo):
-        def utcoffset(self, time):
-            return datetime.timedelta(hours=2 if time.month == 7 else 1)
-
-    for zone, is_reported in (datetime.timezone(datetime.timedelta(hours=2)), False), (Summer(), True):
-        _values.store(datetime.datetime(2026, 7, 1, tzinfo=zone), [datetime.datetime])
-        assert ("only the offset of its" in caplog.text) == is_reported
-
-
-def test_the_second_of_two_equal_local_times_stays_the_second(caplog):
-    for fold in 0, 1:
-        time = datetime.datetime(2026, 10, 25, 2, 30, fold=fold)
-        assert _values.load(_values.store(time, [datetime.datetime]), datetime.datetime).fold == fold
-        rental = pydantic.create_model("Rental", end=(datetime.datetime, ...))
-        with stacks.expect_report("logged" * fold, "without its `fold`", caplog):
-            _values.store(rental(end=time), [rental])
-
-
-class Order(pydantic.BaseModel):
-    price: Decimal = pydantic.Field(alias="Price")
-    extra: typing.Any = None
-
-
-class Patch(pydantic.BaseModel, extra="forbid"):
-    id: uuid.UUID = pydantic.Field(default_factory=uuid.uuid4)
-    orders: dict[str, list[Order]] = {}
-    due: datetime.datetime | None = None
-
-
-class Private(pydantic.BaseModel):
-    _id: uuid.UUID = pydantic.PrivateAttr(default_factory=uuid.uuid4)
-
-
-class SecretOrder(pydantic.BaseModel):
-    card: pydantic.SecretStr
-
-
-class Point(typing.NamedTuple):
-    x: Decimal
-
-
-class Row(typing.TypedDict):
-    id: uuid.UUID
-
-
-Quantity = typing.TypeVar("Quantity")
-
-
-@dataclasses.dataclass
-class Portion(typing.Generic[Quantity]):
-    size: Quantity
-    extras: list[Quantity] | None = None
-
-
-ID, NOW = uuid.uuid4(), datetime.datetime.now(datetime.UTC)
-BERLIN = NOW.astimezone(zoneinfo.ZoneInfo("Europe/Berlin"))
-FAITHFUL = [(BERLIN, datetime.datetime), (datetime.timedelta(days=-3, microseconds=1), datetime.timedelta),
-            (Patch(), Patch), (Patch(orders={"a": [Order(Price=1), Order(Price=1, extra=None)]}), Patch),
-            (None, int | None), (True, bool), (2**80, int), (0.1, float), (1e300, float), (5, float), ("é\"\\😀", str),
-            (Decimal("19.90"), Decimal), (ID, uuid.UUID), (NOW, datetime.datetime), (NOW.date(), datetime.date),
-            ([1], typing.Collection[int]), ({1}, typing.AbstractSet[int]), ({"a": 1}, typing.MutableMapping[str, int]),
-            (Portion(Decimal(1), [Decimal(2)]), Portion[Decimal]), (Portion(1, [2]), Portion),
-            (Colour.RED, Colour), ([Line(Decimal(1), Line(Decimal(2)))], list[Line]), ({1: ID}, dict[int, uuid.UUID]),
-            (Order(Price="1.10"), Order), ((1, "a"), tuple[int, str]), ((1,), tuple[int]), ((ID, ID), tuple[uuid.UUID, ...]),
-            ({1, 2}, set[int]), (Point(Decimal(1)), Point), ({"id": ID}, Row), ("a", typing.Literal["a"]),
-            ({"a": [1, 1.0, None]}, typing.Any), (ID, typing.NewType("Id", uuid.UUID)),
-            ({True: 1, False: 2}, dict[bool, int]), ({0.1: 1}, dict[float, int]), ({None: 1, 2: 3}, dict[int | None, int]),
-            ({("a", NOW.date()): 1}, dict[tuple[str, datetime.date], int]), ({Point(Decimal(1)): 1}, dict[Point, int])]
-CHANGING = [(Decimal(1), typing.Any), (ID, str), ("1", int), (True, int), (1.5, int), (19.9, Decimal), (None, int),
-            ({1: 2}, dict), (float("nan"), float), ("\ud800", str), (NOW, datetime.date), (Colour.RED, typing.Any), (b"a", bytes),
-            (datetime.timedelta(1), typing.Any), (enum.Enum("Shade", {"RED": "red"}, type=str).RED, str),
-            (object(), typing.Any), (Private(), Private), (Patch(due=BERLIN), Patch),
-            (stacks.Account(id="a"), stacks.Account), (Order(Price=1, extra=ID), Order), (SecretOrder(card="1"), SecretOrder),
-            (Line(19.9), Line), (Decimal(1), str | Decimal), ([ID], list), (iter([1]), typing.Iterable[int]), (Point(1), tuple)]
-
-
-@pytest.mark.parametrize("value, kind", CHANGING, ids=range(len(CHANGING)))
-def test_a_value_that_would_change_is_refused(value, kind):
-    with pytest.raises(_values.Mismatch):
-        _values.store(value, [kind])
-
-
-def test_the_default_of_a_model_may_be_an_equal_number():
-    class Item(pydantic.BaseModel):
-        discount: float = 0
-        price: Decimal = Decimal(1)
-
-    assert _values.load(_values.store(Item(), [Item]), Item) == Item()
-    with pytest.raises(_values.Mismatch, match=r"types \(discount\)"):
-        _values.store(Item.model_construct(discount=2**53 + 1), [Item])
-
-
-def test_values_come_back_from_the_cluster_unchanged(assent_node, assent_client, tmp_path):
-    """The database has no table of guard rows yet, and the service is published below a prefix."""
-    app, outer, seen = fastapi.FastAPI(), fastapi.FastAPI(), []
-    outer.mount("/shop", app)
-    with serve_asgi(outer) as url, create_http(url) as http:
-        steps, calls = assent.Steps(functools.partial(sqlite3.connect, tmp_path / "db"), url=f"{url}/shop/", key=KEY), []
-        for number, (value, kind) in enumerate(FAITHFUL):
-            def keep(connection, value: kind) -> kind:
-                return value
-
-            step = steps.saga_step(compensate=lambda _, value, result: seen.append((value, result)), name=f"s{number}")(keep)
-            calls.append(functools.partial(step, value))
-
-        @app.post("/route")
-        @steps.saga_step(compensate=lambda _, order: seen.append((order, order)))
-        def route(connection, order: Order):
-            return order.price
-
-        app.add_middleware(assent.fastapi.JoinMiddleware, steps=steps, client=assent_client)
-        with pytest.raises(KeyError), assent_client.transaction() as tx:
-            assert http.post("/shop/route", json={"Price": "2.50"}).status_code == 200
-            for call in calls:
-                call()
-            raise KeyError
-        assert assent_client.state(tx.xid, wait=90).status == "ROLLED_BACK"
-    assert repr(seen[::-1]) == repr([(value, value) for value in (Order(Price="2.50"), *(value for value, _ in FAITHFUL))])
-
-
-def undo_two(session, item: str, count: int = 1):
-    pass
-
-
-def undo_renamed(session, item: str, quantity: int = 1):
-    pass
-
-
-@pytest.mark.parametrize("function, stored, expected", [
-    (undo_two, {"item": "a"}, {"item": "a"}), (undo_two, {"item": "a", "count": 2, "gone": 1}, {"item": "a", "count": 2}),
-    (undo_two, {"count": 2}, "needs item"), (undo_two, {"item": 1}, "cannot take the stored item"),
-    (undo_renamed, {"item": "a", "count": 2}, "stored count and not quantity")])
-def test_a_later_deployment_gets_no_wrong_value(function, stored, expected):
-    declaration = assent.Steps(ENGINE).saga_step(compensate=function)(function)._assent_step
-    with pytest.raises(assent.Error, match=expected) if isinstance(expected, str) else contextlib.nullcontext():
-        assert declaration.load_arguments("cancel", stored, True) == expected
-
-
-@pytest.mark.parametrize("make", [enum.Enum, enum.Flag, collections.namedtuple])
-@pytest.mark.parametrize("later, is_refused", [("debit credit", False), ("take credit", False), ("credit debit", True)])
-@pytest.mark.parametrize("name", ["entries", "result"])
-def test_a_deployment_that_reorders_a_type_gets_no_wrong_value(sqlite, monkeypatch, make, later, is_refused, name):
-    def book(connection, entries):
-        connection.execute("insert into account values ('a', 0)")
-        return entries
-
-    def undo_entries(connection, entries):
-        connection.execute("delete from account")
-
-    def undo_result(connection, result):
-        connection.execute("delete from account")
-
-    def load_in_later_release(*arguments):
-        with monkeypatch.context() as patch:
-            patch.setitem(declaration.callbacks["cancel"].types, name, set[make("Side", later)])
-            return load(*arguments)
-
-    old, callback = make("Side", "debit credit"), undo_entries if name == "entries" else undo_result
-    callback.__annotations__[name] = set[old]
-    step = assent.Steps(sqlite.connect).saga_step(compensate=callback)(book)
-    declaration, load = step._assent_step, step._assent_step.load_arguments
-    declaration.load_arguments, side = load_in_later_release, old(5, 0) if make is collections.namedtuple else old.debit
-    with pytest.raises(assent.Error, match="credit in the place of debit") if is_refused else contextlib.nullcontext():
-        assent.testing.check_steps(lambda: step({side}), lambda: sqlite.run("select id from account"))
-
-
-@pytest.mark.parametrize("later_rate, report", [(2, ""), (3, "logged")])
-def test_a_field_that_is_computed_anew_for_a_callback_is_reported(sqlite, caplog, later_rate, report):
-    @dataclasses.dataclass
-    class Duty:
-        dollars: int
-        cents: int = 0
-
-        def __post_init__(self):
-            self.cents = self.dollars * rates[-1]
-
-    def release(connection, duties: list[Duty]):
-        connection.execute("delete from account")
-
-    def hold(connection, duties: list[Duty]):
-        connection.execute("insert into account values ('a', 0)")
-
-    def act():
-        rates.append(2)
-        step([Duty(100)])
-        rates.append(later_rate)
-
-    rates, step = [], assent.Steps(sqlite.connect).saga_step(compensate=release)(hold)
-    with stacks.expect_report(report, "has computed its field cents anew", caplog):
-        assent.testing.check_steps(act, lambda: sqlite.run("select id from account"))
-
-
-def test_two_types_may_have_the_same_name():
-    values = [enum.Enum("Status", "pending paid").pending, enum.Enum("Status", "paid pending").paid]
-    _values.check_names(values, _values.store_names(values)[_values.NAMES])
-    with pytest.raises(_values.Mismatch):
-        _values.check_names(values[1], _values.store_names(values[0])[_values.NAMES])
 
 
 @pytest.mark.parametrize("kind, is_logged", [
@@ -611,156 +336,6 @@ def test_a_reassigned_parameter_and_an_idle_confirm_are_logged(sqlite, caplog):
         with stacks.expect_report(report, message, caplog):
             run((trial := Trial()).run(lambda: step(25)))
             run(trial.finish("confirm"))
-
-
-SURGE = contextvars.ContextVar("surge", default=1)
-
-
-@pytest.mark.parametrize("is_global", [True, False])
-@pytest.mark.parametrize("is_set, context, report", [(True, [], "logged"), (True, [SURGE], ""), (False, [], "")])
-def test_a_callback_that_reads_an_unlisted_context_variable_is_logged(sqlite, caplog, is_global, is_set, context, report):
-    surge = SURGE
-
-    def change(session):
-        session.execute(sqlalchemy.text(f"update account set balance = balance + {SURGE.get()}"))
-
-    def find_fare():
-        return surge.get()
-
-    def undo(session):
-        session.execute(sqlalchemy.text(f"update account set balance = balance - {find_fare()}"))
-
-    def call():
-        if is_set:
-            SURGE.set(2)
-        run(Trial().run(assent.Steps(engine, context=context).saga_step(compensate=change if is_global else undo)(change)))
-
-    sqlite.run("insert into account values ('a', 0)")
-    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
-    with stacks.expect_report(report, "reads the context variable surge", caplog):
-        contextvars.copy_context().run(call)
-
-
-class Fares(django.db.models.Manager):
-    def get_queryset(self):
-        return super().get_queryset().filter(surge=SURGE.get())
-
-
-class Fare(django.db.models.Model):
-    objects = Fares()
-    unscoped = django.db.models.Manager()
-
-    class Meta:
-        app_label = "fares"
-
-
-class Tariff:
-    def find_surge(self):
-        return SURGE.get()
-
-    @classmethod
-    def find_peak(cls):
-        return SURGE.get()
-
-    def find_base(self):
-        return 1
-
-
-class FixedTariff(Tariff):
-    def find_surge(self):
-        return 1
-
-
-TARIFF, FIXED = Tariff(), FixedTariff()
-
-
-@pytest.mark.parametrize("undo, report", [
-    (lambda session: Fare.objects.update(), "logged"), (lambda session: TARIFF.find_surge(), "logged"),
-    (lambda session: Tariff.find_peak(), "logged"), (lambda session: TARIFF.find_base(), ""),
-    (lambda session: Fare.unscoped.update(), ""), (lambda session: FIXED.find_surge(), "")])
-def test_a_method_that_reads_an_unlisted_context_variable_is_logged(sqlite, caplog, undo, report):
-    def change(session):
-        session.execute(sqlalchemy.text("update account set balance = 1"))
-
-    def call():
-        SURGE.set(2)
-        run(Trial().run(assent.Steps(engine).saga_step(compensate=undo)(change)))
-
-    sqlite.run("insert into account values ('a', 0)")
-    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
-    with stacks.expect_report(report, "reads the context variable surge", caplog):
-        contextvars.copy_context().run(call)
-
-
-@pytest.mark.parametrize("context, report", [([], "logged"), ([SURGE], "")])
-def test_a_listener_that_reads_an_unlisted_context_variable_is_logged(sqlite, caplog, context, report):
-    def change(session):
-        session.execute(sqlalchemy.text("update account set balance = 1"))
-
-    def call():
-        SURGE.set(2)
-        run(Trial().run(assent.Steps(factory, context=context).saga_step(compensate=change)(change)))
-
-    exec("def find(): return surge.get()", vars(fares := types.ModuleType("fares")))
-    fares.surge = SURGE
-    sqlite.run("insert into account values ('a', 0)")
-    factory = sqlalchemy.orm.sessionmaker(sqlalchemy.create_engine("sqlite://", creator=sqlite.connect))
-    sqlalchemy.event.listen(factory, "do_orm_execute", lambda _: fares.find() and None)
-    with stacks.expect_report(report, "session reads the context variable surge", caplog):
-        contextvars.copy_context().run(call)
-
-
-@pytest.mark.parametrize("kind", [threading.local, asgiref.local.Local])
-@pytest.mark.parametrize("value, report", [(2, "logged"), (django.http.HttpRequest(), "logged"), (object(), "")])
-def test_a_callback_that_reads_a_thread_local_is_logged(sqlite, caplog, kind, value, report):
-    def change(session):
-        session.execute(sqlalchemy.text(f"update account set balance = {len(str(request.depot))}"))
-
-    (request := kind()).depot = value
-    sqlite.run("insert into account values ('a', 0)")
-    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
-    with stacks.expect_report(report, "reads a threading.local", caplog):
-        run(Trial().run(assent.Steps(engine).saga_step(compensate=change)(change)))
-
-
-@pytest.mark.parametrize("way, report", [
-    ("loop", "reads zone,"), ("method", "reads self.zone,"), ("global", "reads FARE,"), ("counter", ""), ("late", "")])
-def test_a_callback_that_reads_a_changing_value_is_logged(sqlite, caplog, monkeypatch, way, report):
-    class Desk:
-        zone, calls = None, 0
-
-        def note(self, _):
-            self.bind = self.calls
-
-        def change(self, session):
-            self.calls = self.calls + 1
-            self.note(session.bind)
-            session.execute(sqlalchemy.text(f"update account set balance = {len(self.zone) + FARE}"))
-
-    def change(session):
-        session.execute(sqlalchemy.text(f"update account set balance = {len(zone)}"))
-
-    sqlite.run("insert into account values ('a', 0)")
-    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
-    desk, zone = Desk(), "a"
-    function = change if way == "loop" else desk.change
-    step = assent.Steps(engine).saga_step(compensate=function)(function)
-    zone = desk.zone = "b"
-    with stacks.expect_report(report and "logged", report or "changes while", caplog):
-        for _ in range(1 if way == "late" else 2):
-            run(Trial().run(step))
-            desk.zone = "c" if way == "method" else "b"
-            monkeypatch.setitem(globals(), "FARE", 2 if way == "global" else 1)
-
-
-def test_a_text_with_its_own_form_is_logged(caplog):
-    class Plate(str):
-        def __str__(self):
-            return self.upper()
-
-    for text, report in ("A", ""), ("a", "logged"):
-        with stacks.expect_report(report, "without its own text", caplog):
-            assert _values.store(Plate(text), [str]) == text
 
 
 def test_a_saga_that_outlives_the_rollback_of_its_block_is_logged(assent_client, caplog):
