@@ -1,4 +1,5 @@
 """A statement that locks a row by its key and finds it has missed no write of another request."""
+import contextlib
 import secrets
 
 import pytest
@@ -12,7 +13,7 @@ from test_joined_requests import run_locally
 from test_propagation import KINDS, for_services
 from test_scope import UPDATE
 
-from assent import _sql_text, _unseen_writes
+from assent import _local, _sql_text, _unseen_writes
 from assent._blocking import run
 
 caller, client, service = test_strict_all.caller, test_strict_all.client, test_strict_all.service
@@ -77,6 +78,21 @@ def test_a_statement_on_the_drivers_connection_has_no_count(caller, service, cap
         caller.http.post("/hook")
         service.then = update
         caller.http.post("/hook")
+
+
+@pytest.mark.parametrize("name", ["postgresql", "mariadb", "mysql"])
+def test_only_unique_keys_are_looked_up(request, name):
+    (server := request.getfixturevalue(name)).run(
+        "create table shelf (a int, b int, code int unique, parent int, primary key (a, b), "
+        "foreign key (parent) references shelf (code))")
+    engine = sqlalchemy.create_engine(server.url, poolclass=sqlalchemy.NullPool)
+    with contextlib.ExitStack() as stack:
+        stack.callback(server.run, "drop table shelf")
+        local = run(_local.open_local(stack.enter_context(engine.connect())))
+        stack.callback(lambda: run(local.release()))
+        rows = run(_unseen_writes.read_catalog(local, _unseen_writes.KEYS.format("shelf"), ""))
+    keys = sorted(sorted(column for _, other, column in rows if other == one) for one in {row[1] for row in rows})
+    assert keys == [["a", "b"], ["code"]]
 
 
 @pytest.mark.parametrize("text, expected", [

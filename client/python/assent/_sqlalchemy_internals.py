@@ -116,9 +116,8 @@ def has_only_given_values(context: Any) -> bool:
     """Whether SQLAlchemy has built the write, and knows of no value that the server computes, except for the key."""
     if context is None or not context.is_crud:
         return False
-    return all(
-        column.primary_key for column in (*context.compiled.postfetch, *(context.compiled.implicit_returning or ()))
-    )
+    groups = (getattr(context.compiled, name, None) or () for name in ("postfetch", "implicit_returning"))
+    return all(getattr(column, "primary_key", False) for group in groups for column in group)
 
 
 def has_autocommit_level(connection: Connection) -> bool:
