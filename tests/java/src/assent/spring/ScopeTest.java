@@ -283,7 +283,6 @@ class ScopeTest {
     Stream<DynamicTest> aSeparateScopeDoesNotUseTheView() {
         return STACKS.stream().filter(stack -> stack.unit != null).flatMap(stack -> Stream.of("active", "afterCommit",
                 "afterCompletion", "rollback").flatMap(phase -> Stream.of("REQUIRES_NEW", "NOT_SUPPORTED", "failing")
-                .filter(kind -> !(phase.equals("afterCommit") && kind.equals("NOT_SUPPORTED"))) // Spring's JTA has no hook
                 .map(kind -> DynamicTest.dynamicTest(stack.name + " " + stack.url + " " + phase + " " + kind,
                         () -> inView(stack, true, () -> checkSeparateScope(stack, phase, kind))))));
     }

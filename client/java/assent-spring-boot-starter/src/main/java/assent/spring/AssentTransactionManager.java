@@ -10,6 +10,7 @@ import jakarta.transaction.RollbackException;
 import jakarta.transaction.SystemException;
 import jakarta.transaction.Transaction;
 import jakarta.transaction.UserTransaction;
+import java.lang.reflect.Field;
 import java.sql.SQLException;
 import java.util.Map;
 import java.util.Objects;
@@ -32,6 +33,7 @@ import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.DefaultTransactionStatus;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.ReflectionUtils;
 
 /**
  * Spring's JTA transaction manager on an {@link AssentJta}. It also applies a transaction's isolation level, joins the entity
@@ -48,6 +50,10 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             + "use REQUIRES_NEW or NOT_SUPPORTED";
     private static final String LEFT_OPEN = "a joined request, step or effect has called getTransaction() and neither commit() "
             + "nor rollback(), but that work commits with it. End that transaction on every path, or use a TransactionTemplate";
+    private static final Field SUSPENDED_RESOURCES =
+            SpringInternals.findField(DefaultTransactionStatus.class.getName(), "suspendedResources", Object.class);
+    private static final Field NEW_SYNCHRONIZATION =
+            SpringInternals.findField(DefaultTransactionStatus.class.getName(), "newSynchronization", boolean.class);
 
     private final transient AssentJta jta;
     private final transient MonitorCheck monitors = new MonitorCheck(MonitorCheck.LIBRARY);
@@ -236,9 +242,15 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         if (status.hasTransaction() && definition.getIsolationLevel() != TransactionDefinition.ISOLATION_DEFAULT) {
             jta.setJoinedIsolation(definition.getIsolationLevel());
         }
+        boolean hidesViews = definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_NOT_SUPPORTED
+                && ending.get() != null && !ending.get().views.holders().isEmpty();
+        if (hidesViews && !status.isNewSynchronization() && TransactionSynchronizationManager.isActualTransactionActive()) {
+            // In afterCommit(), Spring finds no JTA transaction to suspend, and would not report the end of this scope.
+            ReflectionUtils.setField(SUSPENDED_RESOURCES, status, suspend(null));
+            ReflectionUtils.setField(NEW_SYNCHRONIZATION, status, true);
+        }
         super.prepareSynchronization(status, definition);
-        if (definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_NOT_SUPPORTED && ending.get() != null
-                && status.isNewSynchronization()) {
+        if (hidesViews && status.isNewSynchronization()) {
             TransactionSynchronizationManager.registerSynchronization(new Restoration(ending.get().views.hide()));
         }
         if (status.hasTransaction() && definition.getPropagationBehavior() != TransactionDefinition.PROPAGATION_SUPPORTS) {
