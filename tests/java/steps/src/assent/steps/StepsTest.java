@@ -423,7 +423,7 @@ class StepsTest {
             int account = openAccount(POSTGRESQL);
             s.run(true, () -> s.stock.add(account, 1, Way.JPA));
             LateCommitChecks.assertWarns(s, null, () -> s.run(true, () -> s.call(s, () -> s.stock.load(account))));
-            LateCommitChecks.assertWarns(s, "Spring's caches", () -> assertRefused("second-level cache",
+            LateCommitChecks.assertWarns(s, null, () -> assertRefused("second-level cache",
                     () -> s.run(true, () -> s.call(s, () -> s.stock.add(account, 1, Way.JPA)))));
             assertEquals(1, readBalance(POSTGRESQL, account));
         }

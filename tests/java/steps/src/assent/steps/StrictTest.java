@@ -49,6 +49,8 @@ import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.api.function.ThrowingConsumer;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.cache.CacheManager;
+import org.springframework.cache.concurrent.ConcurrentMapCacheManager;
 import org.springframework.dao.OptimisticLockingFailureException;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceUtils;
@@ -79,10 +81,8 @@ class StrictTest {
     private static final List<Situation> SITUATIONS = List.of(
             new Situation("two statements", DoubtfulWork.LOCAL_TRANSACTIONS, "several local", 2,
                     (s, a) -> s.call(s, () -> execute(s, a, "a write; a write"))),
-            new Situation("a query after the last write", null, null, 1, (s, a) -> {
-                s.jta.setIntendedWork(Set.of(DoubtfulWork.CACHES));
-                s.call(s, () -> execute(s, a, "a write; a read"));
-            }),
+            new Situation("a query after the last write", null, null, 1,
+                    (s, a) -> s.call(s, () -> execute(s, a, "a write; a read"))),
             new Situation("a function after the last write", DoubtfulWork.LOCAL_TRANSACTIONS, "several local", 2,
                     (s, a) -> s.call(s, () -> {
                         execute(s, a, "a write");
@@ -92,8 +92,15 @@ class StrictTest {
                     (s, a) -> writeApart(s, a, PROPAGATION_REQUIRES_NEW)),
             new Situation("NOT_SUPPORTED", DoubtfulWork.SEPARATE_WRITES, "writes outside", 1,
                     (s, a) -> writeApart(s, a, PROPAGATION_NOT_SUPPORTED)),
-            new Situation("a cache", DoubtfulWork.CACHES, "Spring's caches", 1,
-                    (s, a) -> s.call(s, () -> execute(s, a, "a write"))),
+            new Situation("a cache", DoubtfulWork.CACHES, "Spring's caches", 1, (s, a) -> s.call(s, () -> {
+                execute(s, a, "a write");
+                s.context.getBean(ConcurrentMapCacheManager.class).getCache("accounts").evict(a);
+            })),
+            new Situation("a write without a cache", null, null, 1, (s, a) -> s.call(s, () -> execute(s, a, "a write"))),
+            new Situation("a cache without a write", null, null, 0, (s, a) -> {
+                s.jta.setIntendedWork(Set.of(DoubtfulWork.FAILED_REQUESTS));
+                s.call(s, () -> s.context.getBean(CacheManager.class).getCache("accounts").evict(a));
+            }),
             new Situation("a request's lock", DoubtfulWork.LOCKS, "may rely on its locks", 1,
                     (s, a) -> s.call(s, () -> s.run(true, () -> execute(s, a, "a lock; b write")))),
             new Situation("a request's lock around a request", DoubtfulWork.LOCKS, "a write in another service", 1,

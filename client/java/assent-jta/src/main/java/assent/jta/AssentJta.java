@@ -276,6 +276,11 @@ public final class AssentJta
         unseenWrites.addCache(isUsed);
     }
 
+    /** Not part of the API. The thread uses a cache that knows nothing of transactions. */
+    public void noteCacheUse() {
+        unseenWrites.noteCacheUse();
+    }
+
     /** Not part of the API. Whether the thread's transaction is the local one of a step or of its callback. */
     public boolean isInStep() {
         GlobalTransaction transaction = activeTransaction();

@@ -8,7 +8,7 @@ public enum DoubtfulWork {
     LOCAL_TRANSACTIONS,
     /** A joined request, a step, a callback, a guarded call or an AT branch writes outside its transaction. */
     SEPARATE_WRITES,
-    /** A joined request writes in a service that has the caches of Spring or MyBatis. */
+    /** A joined request writes, and may use the caches of Spring or MyBatis. */
     CACHES,
     /** A lock in one database may end before the work that it protects is visible in another. */
     LOCKS,

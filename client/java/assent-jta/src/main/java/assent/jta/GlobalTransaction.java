@@ -65,6 +65,8 @@ final class GlobalTransaction implements Transaction {
     final Set<String> writtenServices = new HashSet<>();
     /** Null unless it is a joined request whose framework reports its route and its transactional methods. */
     Supplier<String> route;
+    /** Whether that request has used a cache that knows nothing of transactions. */
+    boolean usesCache;
     /** They only warn. */
     final List<Runnable> commitChecks = new ArrayList<>();
     /** By session, what repeats a flush that has run within the commit. */

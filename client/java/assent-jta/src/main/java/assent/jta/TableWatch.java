@@ -446,7 +446,7 @@ final class TableWatch {
                     + "one that commits with the caller, so snapshots, settings, locks, caches and now() last from one into the "
                     + "next. Make the handler one @Transactional method, or use declared steps");
         }
-        if (jta.framework().hasCache()) {
+        if (transaction.usesCache || jta.framework().hasCache()) {
             unseen.warn(DoubtfulWork.CACHES, transaction, "writes, but Spring's caches neither wait for the commit nor roll "
                     + "back. Do not cache what joined requests change");
         }

@@ -125,6 +125,12 @@ final class UnseenWrites {
         caches.add(isUsed);
     }
 
+    void noteCacheUse() {
+        if (requests.get() != null) {
+            requests.get().usesCache = true;
+        }
+    }
+
     static Set<String> parse(String header) {
         return header == null ? Set.of()
                 : CHECKSUM.matcher(header).results().map(MatchResult::group).collect(Collectors.toSet());

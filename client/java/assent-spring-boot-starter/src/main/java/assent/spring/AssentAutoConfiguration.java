@@ -118,6 +118,11 @@ public class AssentAutoConfiguration {
         }
 
         @Bean
+        static CacheUses assentCacheUses(Environment environment) {
+            return new CacheUses(AssentProperties.bind(environment).propagation().join());
+        }
+
+        @Bean
         TransactionManagerCheck assentTransactionManagerCheck(ListableBeanFactory beans, AssentJta jta, Environment environment) {
             return new TransactionManagerCheck(beans, jta, AssentProperties.bind(environment));
         }

@@ -123,8 +123,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     private Object createProxy(Object bean, String name) {
         boolean subclass = !Proxy.isProxyClass(bean.getClass());
         boolean copies = subclass && !AopUtils.isAopProxy(bean);
-        if (copies && Stream.of(bean.getClass().getMethods()).anyMatch(method -> method.getDeclaringClass() != Object.class
-                && Modifier.isFinal(method.getModifiers()) && !Modifier.isStatic(method.getModifiers()))) {
+        if (copies && hasFinalMethod(bean)) {
             throw new IllegalArgumentException("its class has a final method");
         }
         ProxyFactory factory = new ProxyFactory(bean);
@@ -152,6 +151,12 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
             ReflectionUtils.shallowCopyFieldState(bean, proxy[0]);
         }
         return proxy[0];
+    }
+
+    /** A proxy could not pass such a call on. */
+    static boolean hasFinalMethod(Object bean) {
+        return Stream.of(bean.getClass().getMethods()).anyMatch(method -> method.getDeclaringClass() != Object.class
+                && Modifier.isFinal(method.getModifiers()) && !Modifier.isStatic(method.getModifiers()));
     }
 
     /** A local manager suspends the synchronizations before it takes the connection of its own transaction. */

@@ -8,7 +8,6 @@ import java.util.Map;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.SmartInitializingSingleton;
-import org.springframework.cache.CacheManager;
 import org.springframework.transaction.TransactionManager;
 import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.util.ReflectionUtils;
@@ -47,7 +46,7 @@ final class TransactionManagerCheck implements SmartInitializingSingleton {
         DataSource primary = beans.getBeanProvider(DataSource.class).getIfUnique();
         boolean side = managers.values().stream().allMatch(manager -> isSideManager(manager, primary));
         jta.setFramework(new SpringFramework(jta, localManager, side, properties.stickyRouting(), properties.isStrict(),
-                properties.refusesAllDoubts(), beans.getBeanNamesForType(CacheManager.class, true, false).length > 0,
+                properties.refusesAllDoubts(), beans.getBean(CacheUses.class).startWatching(jta, beans),
                 new MonitorCheck(MonitorCheck.CALLERS), beans.getBean(ForeignPools.class).workerWrites()));
         properties.configure(jta.doubtPolicy());
         if (BootClasses.HAS_HIBERNATE && !properties.stickyRouting()) {

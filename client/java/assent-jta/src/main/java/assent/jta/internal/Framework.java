@@ -43,7 +43,7 @@ public interface Framework {
         return false;
     }
 
-    /** Whether the application has caches that know nothing of transactions. */
+    /** Whether the application has caches that know nothing of transactions, and whose use is not reported. */
     default boolean hasCache() {
         return false;
     }
