@@ -3,6 +3,7 @@ package assent.jta;
 import assent.client.AssentClient;
 import assent.client.AssentException;
 import assent.client.internal.GuardBegin;
+import assent.client.internal.OwnSql;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.EscapeLog;
 import assent.jta.internal.Framework;
@@ -19,6 +20,7 @@ import jakarta.transaction.Transaction;
 import jakarta.transaction.TransactionManager;
 import jakarta.transaction.TransactionSynchronizationRegistry;
 import jakarta.transaction.UserTransaction;
+import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
@@ -199,9 +201,11 @@ public final class AssentJta
         }
     }
 
-    /** Not part of the API. Like {@link #setRollbackOnly}, but the commit's exception has this cause. */
+    /** Not part of the API. Like {@link #setRollbackOnly}, but the commit's exception has this cause. It needs no transaction. */
     public void markForRollback(Throwable cause) {
-        requireTransaction().markForRollback(cause);
+        if (isActive()) {
+            currentTransaction().markForRollback(cause);
+        }
     }
 
     /** Not part of the API. Whether the thread's transaction forbids a write that it does not cover. */
@@ -293,9 +297,7 @@ public final class AssentJta
         String reason = step != null && step.caller() == null ? null : callerCheck.get(); // nothing compensates a callback
         if (reason != null) {
             AssentException refusal = new AssentException("UNSUPPORTED", reason, null);
-            if (isActive()) {
-                markForRollback(refusal);
-            }
+            markForRollback(refusal);
             throw refusal;
         }
     }
@@ -421,6 +423,22 @@ public final class AssentJta
     public void resume(Transaction transaction) throws InvalidTransactionException, SystemException {
         geronimo.resume(transaction instanceof GlobalTransaction ours ? ours.delegate : transaction);
         unseenWrites.noteResumption(transaction);
+    }
+
+    /** Not part of the API. Runs the work outside the thread's transaction. */
+    public <T> T runSuspended(OwnSql.Work<T> work) throws SQLException {
+        try {
+            Transaction suspended = suspend();
+            try {
+                return work.run();
+            } finally {
+                if (suspended != null) {
+                    resume(suspended);
+                }
+            }
+        } catch (SystemException | InvalidTransactionException e) {
+            throw new IllegalStateException(e);
+        }
     }
 
     @Override

@@ -1,5 +1,6 @@
 package assent.jta;
 
+import assent.jta.internal.FixedDataSource;
 import assent.jta.internal.GivenXaDataSource;
 import assent.jta.internal.Jdbc;
 import io.agroal.api.AgroalDataSource;
@@ -11,7 +12,6 @@ import io.agroal.api.configuration.AgroalDataSourceConfiguration;
 import io.agroal.api.configuration.supplier.AgroalDataSourceConfigurationSupplier;
 import io.agroal.pool.ConnectionHandler;
 import io.agroal.pool.wrapper.ConnectionWrapper;
-import java.io.PrintWriter;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
@@ -33,7 +33,7 @@ import javax.sql.XADataSource;
  *
  * <p>Threads wait at a semaphore, because Agroal does not wake its waiters when it discards a connection.
  */
-final class PoolDataSource implements AgroalDataSource {
+final class PoolDataSource extends FixedDataSource implements AgroalDataSource {
     private static final Duration ACQUISITION_TIMEOUT = Duration.ofSeconds(30);
     private static final long RESERVE_POLL_MS = 5;
 
@@ -236,24 +236,6 @@ final class PoolDataSource implements AgroalDataSource {
     @Override
     public List<AgroalPoolInterceptor> getPoolInterceptors() {
         return agroal.getPoolInterceptors();
-    }
-
-    @Override
-    public PrintWriter getLogWriter() {
-        return null;
-    }
-
-    @Override
-    public void setLogWriter(PrintWriter out) {
-    }
-
-    @Override
-    public int getLoginTimeout() {
-        return 0;
-    }
-
-    @Override
-    public void setLoginTimeout(int seconds) {
     }
 
     @Override

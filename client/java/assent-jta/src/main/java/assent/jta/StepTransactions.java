@@ -124,9 +124,6 @@ public final class StepTransactions {
 
     /** Makes the thread's new transaction the local one of a step. {@code attempt} is null for a callback. */
     public void enter(Attempt attempt, Doubt doubt) {
-        if (attempt != null) {
-            attempt.local = jta.activeTransaction();
-        }
         jta.activeTransaction().completion.setStep(attempt == null ? new LocalStep(null, null, null, doubt)
                 : new LocalStep(attempt.transaction, attempt.enclosing, attempt.owner, doubt));
     }
@@ -145,7 +142,6 @@ public final class StepTransactions {
         private final String step;
         private final String branch;
         private String owner;
-        private GlobalTransaction local;
 
         private Attempt(GlobalTransaction transaction, String step) {
             this.transaction = transaction;

@@ -65,7 +65,7 @@ final class TableWatch {
     private final WriteWatch writeWatch;
     /** The checksums of the writes that were hidden when a statement searched for rows. */
     private final Set<String> missed = new HashSet<>();
-    /** MariaDB and MySQL: the words of those statements, for the writes of services that name tables. */
+    /** The tables that it has used. MariaDB and MySQL add the words of those statements, for services that name tables. */
     private final Set<String> words = new HashSet<>();
     /** PostgreSQL: the same for the statements that search no rows themselves, and the tables that those name. */
     private final Set<String> missedByTriggers = new HashSet<>();
@@ -370,15 +370,16 @@ final class TableWatch {
     /** Whether it may have used a table that another part of the transaction has written. It reports nothing. */
     boolean mayHaveMissedWrite() {
         try {
-            if (missed.isEmpty() || session.isExposed()) {
-                return session.isExposed();
-            }
-            Set<String> used = new HashSet<>(words);
-            listTables(false).keySet().forEach(table -> used.add(removeSchema(table)));
-            return UnseenWrites.findHidden(missed, resource, session, used) != null;
+            return session.isExposed()
+                    || !missed.isEmpty() && UnseenWrites.findHidden(missed, resource, session, listUsedNames()) != null;
         } catch (SQLException e) { // the transaction is aborted
             return true;
         }
+    }
+
+    private Set<String> listUsedNames() throws SQLException {
+        listTables(false).keySet().forEach(table -> words.add(removeSchema(table)));
+        return words;
     }
 
     /** Call it after the application's last statement. It throws if a doubt is to be refused. */
@@ -386,11 +387,8 @@ final class TableWatch {
         if (session.isExposed()) {
             missed.addAll(unseen.listHidden(transaction));
         }
-        if (!missed.isEmpty()) {
-            listTables(wrote).keySet().forEach(table -> words.add(removeSchema(table)));
-            if (!words.isEmpty()) {
-                unseen.compare(missed, resource, session, words);
-            }
+        if (!missed.isEmpty() && !listUsedNames().isEmpty()) {
+            unseen.compare(missed, resource, session, words);
         }
         List<String> indirect = missedByTriggers.isEmpty() ? List.of() : listTables(wrote).entrySet().stream()
                 .filter(Map.Entry::getValue).map(table -> removeSchema(table.getKey()))

@@ -279,9 +279,7 @@ final class UnseenWrites {
         try {
             doubts.report(kind, refusal, reason);
         } catch (AssentException e) {
-            if (jta.isActive()) { // the application may catch the exception
-                jta.markForRollback(e);
-            }
+            jta.markForRollback(e); // the application may catch the exception
             throw failRequest(e);
         }
     }

@@ -1,16 +1,16 @@
 package assent.spring;
 
+import static assent.spring.web.SpringInternals.findClass;
+
 import java.lang.reflect.Method;
-import java.util.List;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.config.BeanDefinition;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionManager;
-import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 
-/** Uses by name the classes of Spring Boot that have moved or changed between the versions 3.1 and 4. */
-final class BootClasses {
+/** Not part of the API. Uses by name the classes that are optional, or have changed between Spring Boot 3.1 and 4. */
+public final class BootClasses {
     static final String JTA_3 = "org.springframework.boot.autoconfigure.transaction.jta.JtaAutoConfiguration";
     static final String JTA_4 = "org.springframework.boot.transaction.jta.autoconfigure.JtaAutoConfiguration";
     static final String XA_3 = "org.springframework.boot.autoconfigure.jdbc.XADataSourceAutoConfiguration";
@@ -22,9 +22,9 @@ final class BootClasses {
     static final String LOCAL_MANAGER_4 =
             "org.springframework.boot.jdbc.autoconfigure.DataSourceTransactionManagerAutoConfiguration";
 
-    static final boolean HAS_JPA = findClass("org.springframework.orm.jpa.EntityManagerHolder") != null
+    public static final boolean HAS_JPA = findClass("org.springframework.orm.jpa.EntityManagerHolder") != null
             && findClass("jakarta.persistence.EntityManager") != null;
-    static final boolean HAS_HIBERNATE = HAS_JPA && findClass("org.hibernate.Session") != null;
+    public static final boolean HAS_HIBERNATE = HAS_JPA && findClass("org.hibernate.Session") != null;
 
     private static final Class<?> CUSTOMIZERS = findClass(
             "org.springframework.boot.autoconfigure.transaction.TransactionManagerCustomizers",
@@ -73,13 +73,6 @@ final class BootClasses {
         Object details = beans.getBean(CONNECTION_DETAILS);
         return new Login(callGetter(details, "getJdbcUrl"), callGetter(details, "getUsername"),
                 callGetter(details, "getPassword"));
-    }
-
-    /** The first of these classes that is present, or null. */
-    static Class<?> findClass(String... names) {
-        ClassLoader loader = BootClasses.class.getClassLoader();
-        return List.of(names).stream().filter(name -> ClassUtils.isPresent(name, loader)).findFirst()
-                .map(name -> ClassUtils.resolveClassName(name, loader)).orElse(null);
     }
 
     private static String callGetter(Object details, String name) {

@@ -47,25 +47,21 @@ record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Object[]> 
 
     /** Whether a session of the thread has changes that a commit would not write. */
     static boolean hasUnflushedChanges() {
-        return TransactionSynchronizationManager.getResourceMap().values().stream().anyMatch(each ->
-                each instanceof EntityManagerHolder holder && holder.getEntityManager().isOpen()
-                && holder.getEntityManager().getDelegate() instanceof Session session
+        return EntityManagers.streamOpenHolders().anyMatch(holder ->
+                holder.getEntityManager().getDelegate() instanceof Session session
                 && session.getHibernateFlushMode() == FlushMode.MANUAL && isChanged(holder, DirtyValues::hasChanges));
     }
 
     /** Whether the transaction has changed a session that cannot join it, such as one of another resource-local unit. */
     static boolean hasUnjoinedChanges() {
-        return TransactionSynchronizationManager.getResourceMap().values().stream().anyMatch(each ->
-                each instanceof EntityManagerHolder holder && holder.isSynchronizedWithTransaction()
-                && holder.getEntityManager().isOpen() // Spring's proxy knows only of the joins that it has made itself
+        return EntityManagers.streamOpenHolders().anyMatch(holder -> holder.isSynchronizedWithTransaction()
+                // Spring's proxy knows only of the joins that it has made itself.
                 && isChanged(holder, session -> !session.isJoinedToTransaction() && DirtyValues.hasChanges(session)));
     }
 
     /** Whether a session of the thread has changes that are not written yet. */
     static boolean hasChanges() {
-        return TransactionSynchronizationManager.getResourceMap().values().stream().anyMatch(each ->
-                each instanceof EntityManagerHolder holder && holder.getEntityManager().isOpen()
-                && isChanged(holder, DirtyValues::hasChanges));
+        return EntityManagers.streamOpenHolders().anyMatch(holder -> isChanged(holder, DirtyValues::hasChanges));
     }
 
     /** Those that the thread's sessions hold. */

@@ -7,11 +7,11 @@ import jakarta.persistence.EntityManagerFactory;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
 import java.util.WeakHashMap;
 import java.util.function.Consumer;
+import java.util.stream.Stream;
 import org.springframework.dao.support.DataAccessUtils;
 import org.springframework.orm.jpa.DefaultJpaDialect;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
@@ -63,30 +63,17 @@ public final class EntityManagers {
 
     /** The providers' sessions of the thread's entity managers. */
     public static List<Object> listSessions() {
-        return TransactionSynchronizationManager.getResourceMap().values().stream()
-                .filter(each -> each instanceof EntityManagerHolder holder && holder.getEntityManager().isOpen())
-                .map(holder -> ((EntityManagerHolder) holder).getEntityManager().getDelegate()).toList();
+        return streamOpenHolders().map(holder -> holder.getEntityManager().getDelegate()).toList();
+    }
+
+    static Stream<EntityManagerHolder> streamOpenHolders() {
+        return TransactionSynchronizationManager.getResourceMap().values().stream().filter(EntityManagerHolder.class::isInstance)
+                .map(EntityManagerHolder.class::cast).filter(holder -> holder.getEntityManager().isOpen());
     }
 
     /** The entities that they hold, if the provider is Hibernate. */
     public static List<Object> listEntities() {
         return BootClasses.HAS_HIBERNATE ? ChangedSessions.listEntities() : List.of();
-    }
-
-    public static boolean mayHoldEntities(Object session) {
-        return !(BootClasses.HAS_HIBERNATE && HibernateSupport.isEmpty(session));
-    }
-
-    /** The roles of the collections that these sessions have loaded from the tables. */
-    public static List<String> listLoadedCollections(List<Object> sessions, Set<String> tables) {
-        return !BootClasses.HAS_HIBERNATE ? List.of() : sessions.stream()
-                .map(session -> HibernateSupport.findLoadedCollection(session, tables)).filter(Objects::nonNull).toList();
-    }
-
-    /** The names of the entities that they have loaded from the tables. */
-    public static List<String> listLoadedEntities(List<Object> sessions, Set<String> tables) {
-        return !BootClasses.HAS_HIBERNATE ? List.of() : sessions.stream()
-                .flatMap(session -> HibernateSupport.listLoadedEntities(session, tables).stream()).toList();
     }
 
     /** The filters of Hibernate that each of the thread's entity managers has enabled, by its factory. */

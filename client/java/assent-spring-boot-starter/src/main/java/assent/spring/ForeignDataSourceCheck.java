@@ -1,6 +1,7 @@
 package assent.spring;
 
 import assent.jta.internal.OpenManagers;
+import assent.spring.web.SpringInternals;
 import java.lang.System.Logger.Level;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
@@ -13,7 +14,7 @@ import org.springframework.transaction.jta.JtaTransactionManager;
 final class ForeignDataSourceCheck implements SmartInitializingSingleton {
     private static final System.Logger LOG = System.getLogger("assent.spring");
     /** Other data sources may lead to assent's pools without saying so, as a routing one does. */
-    private static final Class<?> HIKARI = BootClasses.findClass("com.zaxxer.hikari.HikariDataSource");
+    private static final Class<?> HIKARI = SpringInternals.findClass("com.zaxxer.hikari.HikariDataSource");
 
     private final ListableBeanFactory beans;
     private final AssentProperties properties;

@@ -18,9 +18,7 @@ import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.PersistenceContext;
 import org.hibernate.engine.spi.SessionImplementor;
 import org.hibernate.engine.spi.Status;
-import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.IllegalTransactionStateException;
-import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
  * Checks that a transaction which sends a message with a key has written or locked the entity that the key names, or any entity
@@ -56,9 +54,8 @@ final class OutboxLocks {
 
     /** Call it while Spring's entity managers are open. */
     void collectEntries() {
-        for (Object resource : TransactionSynchronizationManager.getResourceMap().values()) {
-            if (resource instanceof EntityManagerHolder holder && holder.getEntityManager().isOpen()
-                    && holder.getEntityManager().getDelegate() instanceof SessionImplementor session) {
+        for (Object each : EntityManagers.listSessions()) {
+            if (each instanceof SessionImplementor session) {
                 contexts.add(session.getPersistenceContextInternal());
             }
         }

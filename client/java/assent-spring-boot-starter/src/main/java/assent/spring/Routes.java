@@ -2,9 +2,6 @@ package assent.spring;
 
 import assent.jta.AssentJta;
 import io.agroal.api.AgroalDataSource;
-import jakarta.transaction.InvalidTransactionException;
-import jakarta.transaction.SystemException;
-import jakarta.transaction.Transaction;
 import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.sql.ResultSet;
@@ -49,18 +46,13 @@ final class Routes {
     /** Whether the database accepts no writes. It is asked outside the thread's transaction. */
     static boolean isReplica(AssentJta jta, DataSource target) {
         try {
-            Transaction suspended = jta.suspend();
-            try (Connection connection = target.getConnection()) {
-                return connection.isReadOnly() || isServerReadOnly(connection);
-            } catch (SQLException e) {
-                return false;
-            } finally {
-                if (suspended != null) {
-                    jta.resume(suspended);
+            return jta.runSuspended(() -> {
+                try (Connection connection = target.getConnection()) {
+                    return connection.isReadOnly() || isServerReadOnly(connection);
                 }
-            }
-        } catch (SystemException | InvalidTransactionException e) {
-            throw new IllegalStateException(e);
+            });
+        } catch (SQLException e) {
+            return false;
         }
     }
 

@@ -23,6 +23,7 @@ import org.hibernate.boot.registry.StandardServiceRegistryBuilder;
 import org.hibernate.boot.spi.BootstrapContext;
 import org.hibernate.engine.config.spi.ConfigurationService;
 import org.hibernate.engine.jdbc.connections.spi.MultiTenantConnectionProvider;
+import org.hibernate.engine.spi.PersistenceContext;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.engine.transaction.jta.platform.internal.NoJtaPlatform;
@@ -141,35 +142,31 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
                 ? hibernate.getLoadQueryInfluencers().getEnabledFilterNames() : Set.of();
     }
 
-    /** Not part of the API. The role of a collection that the session has loaded from one of these tables, or null. */
-    public static String findLoadedCollection(Object session, Set<String> tables) {
-        Set<String> roles = new TreeSet<>();
-        if (session instanceof SharedSessionContractImplementor hibernate && !tables.isEmpty()) {
-            hibernate.getPersistenceContextInternal().forEachCollectionEntry((collection, entry) -> {
+    /** Not part of the API. For each session, the role of one collection that it has loaded from these tables. */
+    public static List<String> listLoadedCollections(List<Object> sessions, Set<String> tables) {
+        return streamContexts(tables.isEmpty() ? List.of() : sessions).flatMap(context -> {
+            Set<String> roles = new TreeSet<>();
+            context.forEachCollectionEntry((collection, entry) -> {
                 CollectionPersister persister = entry.getLoadedPersister();
                 if (collection.wasInitialized() && persister != null && hasTable(listTables(persister), tables::contains)) {
                     roles.add(persister.getRole());
                 }
             }, false);
-        }
-        return roles.stream().findFirst().orElse(null);
+            return roles.stream().limit(1);
+        }).toList();
     }
 
-    /** Not part of the API. The names of the entities that the session has loaded from these tables. */
-    public static Set<String> listLoadedEntities(Object session, Set<String> tables) {
-        return tables.isEmpty() ? Set.of() : listMatchingEntities(session, tables::contains);
+    /** Not part of the API. The names of the entities that the sessions have loaded from the matching tables. */
+    public static List<String> listLoadedEntities(List<Object> sessions, Predicate<String> tables) {
+        return streamContexts(sessions).flatMap(context -> Stream.of(context.reentrantSafeEntityEntries()))
+                .map(entry -> entry.getValue().getPersister()).distinct()
+                .filter(persister -> hasTable(persister.getQuerySpaces(), tables))
+                .map(persister -> persister.getRootEntityName()).distinct().sorted().toList();
     }
 
-    /** Not part of the API. The same with a test of a table's name. */
-    public static Set<String> listMatchingEntities(Object session, Predicate<String> tables) {
-        Set<String> names = new TreeSet<>();
-        if (session instanceof SharedSessionContractImplementor hibernate) {
-            Stream.of(hibernate.getPersistenceContextInternal().reentrantSafeEntityEntries())
-                    .map(entry -> entry.getValue().getPersister()).distinct()
-                    .filter(persister -> hasTable(persister.getQuerySpaces(), tables))
-                    .forEach(persister -> names.add(persister.getRootEntityName()));
-        }
-        return names;
+    private static Stream<PersistenceContext> streamContexts(List<Object> sessions) {
+        return sessions.stream().filter(SharedSessionContractImplementor.class::isInstance)
+                .map(session -> ((SharedSessionContractImplementor) session).getPersistenceContextInternal());
     }
 
     /** The method's return type differs in Hibernate 6.2. */

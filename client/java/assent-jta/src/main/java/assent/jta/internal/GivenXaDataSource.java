@@ -1,6 +1,5 @@
 package assent.jta.internal;
 
-import java.io.PrintWriter;
 import java.sql.SQLException;
 import java.sql.SQLFeatureNotSupportedException;
 import java.util.Objects;
@@ -10,7 +9,7 @@ import javax.sql.XAConnection;
 import javax.sql.XADataSource;
 
 /** Not part of the API. Agroal instantiates a public class; this one stands for an existing data source. */
-public final class GivenXaDataSource implements XADataSource {
+public final class GivenXaDataSource extends FixedDataSource implements XADataSource {
     private static final ThreadLocal<XADataSource> GIVEN = new ThreadLocal<>();
 
     private final XADataSource target = Objects.requireNonNull(GIVEN.get());
@@ -33,24 +32,6 @@ public final class GivenXaDataSource implements XADataSource {
     @Override
     public XAConnection getXAConnection(String user, String password) throws SQLException {
         return target.getXAConnection(user, password);
-    }
-
-    @Override
-    public PrintWriter getLogWriter() {
-        return null;
-    }
-
-    @Override
-    public void setLogWriter(PrintWriter out) {
-    }
-
-    @Override
-    public int getLoginTimeout() {
-        return 0;
-    }
-
-    @Override
-    public void setLoginTimeout(int seconds) {
     }
 
     @Override

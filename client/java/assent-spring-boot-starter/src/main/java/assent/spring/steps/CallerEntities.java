@@ -3,6 +3,8 @@ package assent.spring.steps;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.StepTransactions;
+import assent.jta.hibernate.HibernateSupport;
+import assent.spring.BootClasses;
 import assent.spring.EntityManagers;
 import java.util.Collections;
 import java.util.HashSet;
@@ -32,7 +34,8 @@ final class CallerEntities {
     static CallerEntities find(StepTransactions.Attempt attempt, Doubts.Call doubt) {
         List<Object> open = EntityManagers.listSessions();
         SESSIONS.addAll(open);
-        List<Object> sessions = open.stream().filter(EntityManagers::mayHoldEntities).toList();
+        List<Object> sessions = open.stream().filter(each -> !(BootClasses.HAS_HIBERNATE && HibernateSupport.isEmpty(each)))
+                .toList();
         if (sessions.isEmpty()) {
             return null;
         }
@@ -46,15 +49,15 @@ final class CallerEntities {
         transactions.inspectChanges(changes -> modifiedTables = changes.modified());
     }
 
-    /** Call it after the step's commit. */
+    /** Call it after the step's commit. It needs Hibernate. */
     void reportStaleEntities() {
         Set<String> tables = new HashSet<>(attempt.listWrittenTables(doubt));
-        for (String role : EntityManagers.listLoadedCollections(sessions, tables)) {
+        for (String role : HibernateSupport.listLoadedCollections(sessions, tables)) {
             doubt.warnUnlessRefused(DoubtfulWork.CACHES, "it writes to the table of " + role + ", which its caller has loaded "
                     + "and still sees unchanged. Return what the caller needs, or refresh the owner");
         }
         tables.removeIf(table -> (modifiedTables & StepTransactions.Changes.hashTable(table)) == 0);
-        for (String name : EntityManagers.listLoadedEntities(sessions, tables)) {
+        for (String name : HibernateSupport.listLoadedEntities(tables.isEmpty() ? List.of() : sessions, tables::contains)) {
             if (!changedEntities.contains(name)) {
                 doubt.warnUnlessRefused(DoubtfulWork.CACHES, "it changes rows of " + name + " with a query, and its caller has "
                         + "loaded such an entity, which keeps its old values. Return what the caller needs, or refresh it");

@@ -5,7 +5,6 @@ import assent.jta.StepTransactions.Changes;
 import assent.jta.hibernate.HibernateSupport;
 import assent.spring.EntityManagers;
 import java.util.List;
-import java.util.Set;
 import org.springframework.core.Ordered;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -52,8 +51,8 @@ final class ConfirmedEntities implements TransactionSynchronization {
         }
     }
 
-    private Set<String> listEntities(Object session) {
-        return HibernateSupport.listMatchingEntities(session, table -> (writtenTables & Changes.hashTable(table)) != 0);
+    private List<String> listEntities(Object session) {
+        return HibernateSupport.listLoadedEntities(List.of(session), table -> (writtenTables & Changes.hashTable(table)) != 0);
     }
 
     private void reportEntities(Object session) {

@@ -162,9 +162,7 @@ final class Doubts {
             return;
         } else if (jta.framework().refusesAllDoubts()) {
             AssentException refusal = new AssentException("CONFLICT", describe(step, reason), null);
-            if (jta.isActive()) { // the application may catch the exception
-                jta.markForRollback(refusal);
-            }
+            jta.markForRollback(refusal); // the application may catch the exception
             throw refusal;
         } else if (!reviewed.isEmpty()) {
             throw new AssentException("CONFLICT", describe(step, reason), null);

@@ -30,9 +30,7 @@ final class Execution implements MethodInterceptor {
         try {
             return call.proceed();
         } catch (Throwable e) {
-            if (jta.isActive()) {
-                jta.markForRollback(e);
-            }
+            jta.markForRollback(e);
             throw e;
         }
     }

@@ -2,6 +2,7 @@ package assent.spring.steps;
 
 import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
+import assent.spring.BootClasses;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
@@ -159,7 +160,7 @@ final class StepPostProcessor implements BeanPostProcessor, SmartInitializingSin
         }
         started = true;
         verify(steps.values());
-        if (!steps.isEmpty() && StepScope.HAS_HIBERNATE) {
+        if (!steps.isEmpty() && BootClasses.HAS_HIBERNATE) {
             StaleEntities.install(runner.obtain(), beans);
         }
         annotated.clear();

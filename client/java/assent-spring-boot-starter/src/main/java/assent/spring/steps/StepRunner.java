@@ -6,6 +6,7 @@ import assent.client.AssentException;
 import assent.client.Guard;
 import assent.jta.AssentJta;
 import assent.jta.StepTransactions;
+import assent.spring.BootClasses;
 import assent.spring.web.ErrorResponses;
 import assent.spring.web.SentRequests;
 import assent.spring.web.SpringInternals;
@@ -83,7 +84,7 @@ final class StepRunner {
                 return runAlone(step, call);
             }
             ObjectNode arguments = json.encodeArguments(method, call.getArguments(), argument -> {
-                if (StepScope.HAS_JPA) {
+                if (BootClasses.HAS_JPA) {
                     StepEntities.refuseManaged(method, argument);
                 }
             });
@@ -118,13 +119,13 @@ final class StepRunner {
                     if (method.keepsResult()) {
                         runAfterListeners(() -> attempt.keepResult(json.encodeResult(method, value)));
                     }
-                    if (StepScope.HAS_JPA) {
+                    if (BootClasses.HAS_JPA) {
                         owners.addAll(StepEntities.findOwners(value));
                     }
                 }
                 return value;
             });
-            if (StepScope.HAS_JPA) {
+            if (BootClasses.HAS_JPA) {
                 StepEntities.watchResult(method, result, owners, settings.beans(), jta);
             }
             attempt.succeed();
@@ -166,7 +167,7 @@ final class StepRunner {
 
     /** The result throws if the work since this call has changed an entity among the arguments in vain. */
     Runnable watchEntities(StepMethod method, Object[] arguments) {
-        return StepScope.HAS_JPA ? StepEntities.watchChanges(method, arguments, settings.beans()) : () -> { };
+        return BootClasses.HAS_JPA ? StepEntities.watchChanges(method, arguments, settings.beans()) : () -> { };
     }
 
     /** Within a callback, or within another step without a transaction, it is part of that one's work. */

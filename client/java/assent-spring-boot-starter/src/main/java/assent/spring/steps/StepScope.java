@@ -7,11 +7,10 @@ import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.StepTransactions;
 import assent.jta.internal.WorkerWrites;
+import assent.spring.BootClasses;
 import assent.spring.EntityManagers;
 import assent.spring.Mappers;
 import io.agroal.api.AgroalDataSource;
-import jakarta.transaction.InvalidTransactionException;
-import jakarta.transaction.SystemException;
 import jakarta.transaction.Transaction;
 import java.security.SecureRandom;
 import java.sql.Connection;
@@ -38,13 +37,9 @@ import org.springframework.transaction.TransactionException;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
-import org.springframework.util.ClassUtils;
 
 /** The local transactions in which steps and their callbacks commit with their guard rows. */
 final class StepScope {
-    static final boolean HAS_JPA = ClassUtils.isPresent("org.springframework.orm.jpa.EntityManagerHolder", null)
-            && ClassUtils.isPresent("jakarta.persistence.Entity", null);
-    static final boolean HAS_HIBERNATE = HAS_JPA && ClassUtils.isPresent("org.hibernate.Session", null);
     private static final SQLExceptionSubclassTranslator TRANSLATOR = new SQLExceptionSubclassTranslator();
 
     private final AssentJta jta;
@@ -86,7 +81,7 @@ final class StepScope {
             step.method.require(resource != null, "its data source does not lead to a pool of assent");
             Database database = ready.get(resource);
             if (database == null || lacksTable) {
-                database = OwnSql.OTHER.run(() -> createRows(resource, step.dataSource));
+                database = OwnSql.OTHER.run(() -> jta.runSuspended(() -> createRows(resource, step.dataSource)));
                 ready.put(resource, database);
             }
             return database;
@@ -99,7 +94,7 @@ final class StepScope {
     /** Runs the work in a new transaction, which commits unless the work throws. {@code attempt} is null without a caller. */
     <T> T runStep(BoundStep step, StepTransactions.Attempt attempt, int isolation, Doubts.Call doubt, Work<T> work)
             throws Throwable {
-        Work<T> watched = HAS_HIBERNATE && attempt != null && step.method.confirm != null && !jta.isJoined()
+        Work<T> watched = BootClasses.HAS_HIBERNATE && attempt != null && step.method.confirm != null && !jta.isJoined()
                 ? ConfirmedEntities.watch(transactions, doubt, work) : work;
         try {
             return run(attempt, isolation, doubt, false, watched);
@@ -119,11 +114,11 @@ final class StepScope {
         definition.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
         definition.setIsolationLevel(isolation);
         definition.setTimeout(attempt == null ? TransactionDefinition.TIMEOUT_DEFAULT : attempt.countRemainingSeconds());
-        CallerEntities caller = attempt != null && HAS_JPA ? CallerEntities.find(attempt, doubt) : null;
-        StepEntities.Returned returned = attempt != null && HAS_JPA ? StepEntities.Returned.find(jta) : null;
-        Map<Object, Set<String>> filters = HAS_JPA && !isCallback ? EntityManagers.listFilters() : Map.of();
+        CallerEntities caller = attempt != null && BootClasses.HAS_JPA ? CallerEntities.find(attempt, doubt) : null;
+        StepEntities.Returned returned = attempt != null && BootClasses.HAS_JPA ? StepEntities.Returned.find(jta) : null;
+        Map<Object, Set<String>> filters = BootClasses.HAS_JPA && !isCallback ? EntityManagers.listFilters() : Map.of();
         // The work must neither read the stale entities of open-in-view nor commit changes that no compensation knows.
-        Map<Object, Object> views = HAS_JPA ? EntityManagers.unbindViews() : Map.of();
+        Map<Object, Object> views = BootClasses.HAS_JPA ? EntityManagers.unbindViews() : Map.of();
         CurrentStep enclosing = CurrentStep.CURRENT.get();
         try {
             TransactionStatus status = isCallback ? PlainCalls.skip(() -> manager.getTransaction(definition))
@@ -155,7 +150,7 @@ final class StepScope {
             }
             Mappers.clearCaches();
             copies.forEach(Runnable::run);
-            if (caller != null) {
+            if (caller != null && BootClasses.HAS_HIBERNATE) {
                 caller.reportStaleEntities();
             }
             return result;
@@ -232,24 +227,16 @@ final class StepScope {
 
     /** The identity is that of the pool itself, because a data source around it may choose a tenant's schema. */
     private Database createRows(String resource, DataSource source) throws SQLException {
+        WorkerWrites.Origin origin = jta.framework().workerWrites().swapOrigin(WorkerWrites.INDEPENDENT);
         try {
-            Transaction suspended = jta.suspend();
-            WorkerWrites.Origin origin = jta.framework().workerWrites().swapOrigin(WorkerWrites.INDEPENDENT);
-            try {
-                DataSource pool = source.unwrap(AgroalDataSource.class);
-                createMissingTable(source);
-                createMissingTable(pool);
-                try (Connection connection = pool.getConnection()) {
-                    return new Database(resource, String.valueOf(connection.getCatalog()), findOrCreateIdentity(connection));
-                }
-            } finally {
-                jta.framework().workerWrites().swapOrigin(origin);
-                if (suspended != null) {
-                    jta.resume(suspended);
-                }
+            DataSource pool = source.unwrap(AgroalDataSource.class);
+            createMissingTable(source);
+            createMissingTable(pool);
+            try (Connection connection = pool.getConnection()) {
+                return new Database(resource, String.valueOf(connection.getCatalog()), findOrCreateIdentity(connection));
             }
-        } catch (SystemException | InvalidTransactionException e) {
-            throw new IllegalStateException(e);
+        } finally {
+            jta.framework().workerWrites().swapOrigin(origin);
         }
     }
 

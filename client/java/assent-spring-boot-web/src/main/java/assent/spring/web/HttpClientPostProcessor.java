@@ -1,5 +1,7 @@
 package assent.spring.web;
 
+import static assent.spring.web.SpringInternals.findClass;
+
 import java.lang.reflect.Proxy;
 import java.net.URI;
 import java.util.ArrayList;
@@ -16,7 +18,6 @@ import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.http.client.ClientHttpRequest;
 import org.springframework.http.client.ClientHttpRequestInitializer;
 import org.springframework.http.client.ClientHttpRequestInterceptor;
-import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 import org.springframework.util.function.SingletonSupplier;
 import org.springframework.web.client.RestClient;
@@ -188,12 +189,5 @@ final class HttpClientPostProcessor implements BeanPostProcessor {
                 return next.exchange(request);
             };
         }
-    }
-
-    /** The first of these classes that is present, or null. */
-    private static Class<?> findClass(String... names) {
-        ClassLoader loader = HttpClientPostProcessor.class.getClassLoader();
-        return List.of(names).stream().filter(name -> ClassUtils.isPresent(name, loader)).findFirst()
-                .map(name -> ClassUtils.resolveClassName(name, loader)).orElse(null);
     }
 }

@@ -3,6 +3,7 @@ package assent.spring.web;
 import java.lang.reflect.Field;
 import java.lang.reflect.Method;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.context.ApplicationEvent;
 import org.springframework.context.event.ApplicationListenerMethodAdapter;
@@ -151,10 +152,16 @@ public final class SpringInternals {
                 .anyMatch(name -> name.startsWith(EVENTS) || !LIBRARIES.matcher(name).lookingAt());
     }
 
+    /** The first of these classes that is present, or null. */
+    public static Class<?> findClass(String... names) {
+        return Stream.of(names).filter(name -> ClassUtils.isPresent(name, LOADER)).findFirst()
+                .map(name -> ClassUtils.resolveClassName(name, LOADER)).orElse(null);
+    }
+
     /** Null if this version of its library lacks it. A {@code type} of null matches any. */
     public static Field findOptionalField(String className, String name, Class<?> type) {
-        Field field = !ClassUtils.isPresent(className, LOADER) ? null
-                : ReflectionUtils.findField(ClassUtils.resolveClassName(className, LOADER), name, type);
+        Class<?> owner = findClass(className);
+        Field field = owner == null ? null : ReflectionUtils.findField(owner, name, type);
         return field != null && field.trySetAccessible() ? field : null;
     }
 
