@@ -11,7 +11,9 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import assent.client.Guard;
 import assent.jta.DoubtfulWork;
+import assent.spring.steps.SagaStep;
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
 import jakarta.persistence.Entity;
@@ -23,8 +25,14 @@ import jakarta.persistence.Version;
 import java.io.IOException;
 import java.sql.Connection;
 import java.util.List;
+import java.util.Map;
 import java.util.Objects;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.ReentrantLock;
 import java.util.stream.Stream;
+import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
@@ -35,6 +43,7 @@ import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.TransactionTemplate;
 
 /** Programs that are right in plain Spring keep their result with steps and joined requests, or are told otherwise. */
@@ -52,9 +61,48 @@ class SpringSemanticsTest {
         int version;
     }
 
+    static class Payments {
+        private final Lock lock = new ReentrantLock();
+        private final Map<String, Lock> locks = new ConcurrentHashMap<>();
+
+        @Transactional(noRollbackFor = ArithmeticException.class)
+        public void decline(int script) {
+            recordAndDecline(script);
+        }
+
+        @Transactional(noRollbackFor = ArithmeticException.class)
+        @SagaStep(compensate = "refund")
+        public void declineAsStep(int script) {
+            recordAndDecline(script);
+        }
+
+        void refund(int script) {
+        }
+
+        private static void recordAndDecline(int script) {
+            Shop.runScript(script);
+            throw new ArithmeticException();
+        }
+
+        public void runPlain(Code work) {
+            Shop.run(work);
+        }
+
+        public void runLocked(String key, Code work) {
+            Lock chosen = key == null ? lock : locks.computeIfAbsent(key, same -> new ReentrantLock());
+            chosen.lock();
+            try {
+                Shop.run(work);
+            } finally {
+                chosen.unlock();
+            }
+        }
+    }
+
     @BeforeAll
     static void start() {
-        s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a");
+        s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a",
+                "spring.main.sources=" + Payments.class.getName());
         entities = SharedEntityManagerCreator.createSharedEntityManager(s.context.getBean(EntityManagerFactory.class));
     }
 
@@ -109,6 +157,52 @@ class SpringSemanticsTest {
         assertWarns(s, null, () -> Service.awaitEnd(s.run(true,
                 () -> s.call(s, () -> assertThrows(IOException.class, () -> s.stock.addAndKeep(account))))));
         assertEquals(2, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void workThatNoRollbackForCannotKeepInAStepOrAnEffectCausesAWarning() throws Exception {
+        int account = openAccount(POSTGRESQL);
+        Payments payments = s.context.getBean(Payments.class);
+        Guard guard = Guard.unsigned(s.context.getBean(DataSource.class));
+        guard.createTable();
+        for (Way way : List.of(Way.JDBC, Way.JPA)) {
+            int record = store(() -> s.stock.add(account, 1, way));
+            assertWarns(s, "has noRollbackFor", () -> assertThrows(RuntimeException.class,
+                    () -> s.run(true, () -> payments.declineAsStep(record))));
+            assertWarns(s, "has noRollbackFor", () -> assertThrows(ArithmeticException.class, () -> guard.consumeMessage(
+                    "payments", any -> "" + UUID.randomUUID(), (connection, call) -> payments.decline(record))));
+        }
+        assertWarns(s, null, () -> assertThrows(RuntimeException.class,
+                () -> s.run(true, () -> payments.declineAsStep(store(() -> s.stock.load(account))))));
+        assertEquals(0, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void aLockThatEndsBeforeItsWorkCommitsIsReported() {
+        int account = openAccount(POSTGRESQL);
+        Payments payments = s.context.getBean(Payments.class);
+        Code add = () -> runMethod(600, () -> s.jdbc().update("update account set balance = 1 where id = ?", account));
+        assertWarns(s, "Payments.lock ", () -> s.run(true, () -> s.call(s, () -> payments.runLocked(null, add))));
+        assertWarns(s, "Payments.locks", () -> s.run(true, () -> s.call(s, () -> payments.runLocked("key", add))));
+        assertWarns(s, "Payments.lock ", () -> s.run(true, () -> payments.runLocked(null, () -> s.call(s, add))));
+        assertWarns(s, null, () -> payments.runLocked(null, () -> s.run(true, () -> s.call(s, add))));
+        assertWarns(s, null, () -> payments.runLocked(null, () -> s.run(true, () -> payments.runPlain(() -> s.call(s, add)))));
+    }
+
+    @Test
+    void aRetryWithinARequestOrAfterAStepNamesTheFirstException() {
+        int account = openAccount(POSTGRESQL);
+        Code conflict = () -> {
+            s.stock.load(account).balance++;
+            Service.connect(POSTGRESQL).update("delete from account where id = ?", account);
+        };
+        assertRefused("has failed with ObjectOptimisticLockingFailureException", () -> s.run(true, () -> s.call(s,
+                () -> assertThrows(OptimisticLockingFailureException.class, () -> runMethod(600, conflict)))));
+        assertRefused("has failed with ArithmeticException", () -> s.run(true, () -> {
+            Payments payments = s.context.getBean(Payments.class);
+            assertThrows(ArithmeticException.class, () -> payments.declineAsStep(store(() -> { })));
+            payments.declineAsStep(0);
+        }));
     }
 
     @Test

@@ -208,6 +208,11 @@ public final class AssentJta
         }
     }
 
+    /** Not part of the API. This exception is why the thread's transaction has been marked for rollback without a cause. */
+    public void noteFirstFailure(Throwable cause) {
+        requireTransaction().firstFailure = cause;
+    }
+
     /** Not part of the API. Whether the thread's transaction forbids a write that it does not cover. */
     public boolean refusesOutsideWrites() {
         Completion completion = requireTransaction().completion;

@@ -608,10 +608,13 @@ public final class AssentPropagation {
 
         /** The text of any exception but ours may contain business data. */
         private String describe(Throwable error) {
+            Throwable first = transaction.firstFailure;
             return error instanceof AssentException ? error.getMessage()
                     : error.getCause() != null ? describe(error.getCause())
-                    : error instanceof SetRollbackOnlyException ? "a transactional method has failed or asked for a rollback, "
-                            + "which in a joined request applies to the entire request"
+                    : error instanceof SetRollbackOnlyException ? "a transactional method has failed "
+                            + (first == null ? "or asked for a rollback" : "with " + first.getClass().getSimpleName())
+                            + ", which in a joined request applies to the entire request. Only a repetition of the caller's "
+                            + "transaction can succeed"
                     : error.getClass().getSimpleName() + "; see the log of the service";
         }
     }

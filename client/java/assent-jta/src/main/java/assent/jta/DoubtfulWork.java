@@ -12,7 +12,7 @@ public enum DoubtfulWork {
     CACHES,
     /** A lock in one database may end before the work that it protects is visible in another. */
     LOCKS,
-    /** A {@code synchronized} block ends before the work within it commits. */
+    /** A {@code synchronized} block or a lock in memory ends before the work within it commits. */
     SYNCHRONIZED_BLOCKS,
     /** A read-only transaction drops the changes of its entities, although it writes or is asked to. */
     READ_ONLY,

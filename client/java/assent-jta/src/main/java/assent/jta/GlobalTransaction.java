@@ -86,7 +86,7 @@ final class GlobalTransaction implements Transaction {
     private int lastMethod;
     boolean isCompleting;
     /** Why it was first marked for rollback, or null if no reason was given. */
-    private volatile Throwable firstFailure;
+    volatile Throwable firstFailure;
     private final AssentJta jta;
     private final CallThreads.Opened call = new CallThreads.Opened();
     private final long beginTime = System.nanoTime();

@@ -434,7 +434,7 @@ final class TableWatch {
         }
         if (hasQueriedAgain && (hasLaterWrite || !session.isPostgresql() || transaction.isolation() != null) && keepsSnapshot()) {
             unseen.report("a joined request reads " + resource.name() + " from the snapshot of an earlier method or query, and "
-                    + "may overwrite what has been committed since. Make the handler one @Transactional method that locks its "
+                    + "so may return or store outdated values. Make the handler one @Transactional method that locks its "
                     + "rows, or give the database the isolation level READ COMMITTED");
         } else if (usedOldSetting) {
             unseen.report("a joined request uses " + resource.name() + " with the SET LOCAL of an earlier method, which lasts "

@@ -56,7 +56,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             SpringInternals.findField(DefaultTransactionStatus.class.getName(), "newSynchronization", boolean.class);
 
     private final transient AssentJta jta;
-    private final transient MonitorCheck monitors = new MonitorCheck(MonitorCheck.LIBRARY);
+    private transient MonitorCheck monitors = new MonitorCheck(MonitorCheck.LIBRARY, null);
     /** The outermost transaction that the thread is ending. JTA no longer has it while its listeners run. */
     private final transient ThreadLocal<Ending> ending = new ThreadLocal<>();
     private transient ListableBeanFactory beans;
@@ -103,6 +103,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     @Override
     public void setBeanFactory(BeanFactory factory) {
         beans = factory instanceof ListableBeanFactory listable ? listable : null;
+        monitors = new MonitorCheck(MonitorCheck.LIBRARY, factory);
     }
 
     /** Every transactional method passes here, also one whose entities are written only at the commit. */
@@ -303,10 +304,18 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         } else if (jta.isActive() && jta.getResource(Deadline.class) instanceof Deadline deadline && deadline.status == status) {
             checkDeadline(deadline);
         }
+        if (jta.isActive() && jta.getResource(OUTERMOST_METHOD) == status) {
+            watchKeptWork(status, SpringInternals.findMethodThatKeepsWork());
+        }
         if (isInJoinedRequest(status)) {
-            JoinedMethods.find(jta, beans).leave(status);
-            if (jta.getResource(OUTERMOST_METHOD) == status && !jta.getRollbackOnly()) {
-                watchKeptWork(SpringInternals.findMethodThatKeepsWork());
+            boolean wasMarked = jta.getRollbackOnly();
+            try {
+                JoinedMethods.find(jta, beans).leave(status);
+            } catch (RuntimeException e) {
+                if (!wasMarked) { // Hibernate has marked the transaction without a cause
+                    jta.noteFirstFailure(e);
+                }
+                throw e;
             }
         } else if (BootClasses.HAS_HIBERNATE && status.isNewTransaction() && status.isReadOnly() && jta.isActive()
                 && !jta.getRollbackOnly() && (jta.hasEffects() || jta.getResource(WRITING_METHOD) != null)
@@ -319,11 +328,14 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
 
     /** Seata, for one, rolls back after any exception. {@code method} is null if none has failed. */
     private void checkException(DefaultTransactionStatus status, String method) {
-        if (method != null && (jta.hasEffects()
-                || BootClasses.HAS_HIBERNATE && !status.isReadOnly() && ChangedSessions.hasChanges())) {
+        if (method != null && hasWork(status)) {
             jta.reportListedDoubt(DoubtfulWork.CHECKED_EXCEPTIONS, method + " has thrown a checked exception, after which Spring "
                     + "commits its work so far. Add rollbackFor or noRollbackFor to its @Transactional");
         }
+    }
+
+    private boolean hasWork(DefaultTransactionStatus status) {
+        return jta.hasEffects() || BootClasses.HAS_HIBERNATE && !status.isReadOnly() && ChangedSessions.hasChanges();
     }
 
     /** The callback of a step is not refused, because it would then never finish. */
@@ -340,15 +352,16 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     }
 
     /** {@code method} is null unless it has failed, and asks for a commit by {@code noRollbackFor}. */
-    private void watchKeptWork(String method) {
-        if (method != null && jta.hasEffects()) {
+    private void watchKeptWork(DefaultTransactionStatus status, String method) {
+        // The exception of a step's own method has already marked its transaction.
+        if (method != null && (jta.isInStep() || !jta.getRollbackOnly()) && hasWork(status)) {
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
                 public void afterCompletion(int outcome) {
                     if (outcome == STATUS_ROLLED_BACK) {
                         jta.doubtPolicy().warn(DoubtfulWork.CHECKED_EXCEPTIONS, DoubtPolicy.Refusal.NEVER, method + " has "
-                                + "noRollbackFor, but its work rolls back with the joined request that has failed. Write what "
-                                + "must stay in a method with REQUIRES_NEW");
+                                + "noRollbackFor, but its work rolls back with the joined request, step or effect that has "
+                                + "failed. Write what must stay in a method with REQUIRES_NEW");
                     }
                 }
             });

@@ -5,14 +5,28 @@ import assent.jta.DoubtfulWork;
 import java.lang.management.ManagementFactory;
 import java.lang.management.MonitorInfo;
 import java.lang.management.ThreadInfo;
+import java.lang.reflect.Field;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.HashSet;
+import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.concurrent.locks.ReentrantReadWriteLock;
+import java.util.function.BiConsumer;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
+import org.springframework.aop.framework.AopProxyUtils;
+import org.springframework.beans.factory.BeanFactory;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
+import org.springframework.util.ReflectionUtils;
 
 /**
- * Finds a {@code synchronized} block that ends before the work within it commits: a request, or a transactional method that takes
- * part in the transaction of a joined request, a step or the guard. The question pauses the JVM, so it follows a method's first
- * calls, and then at most one call a second.
+ * Finds a {@code synchronized} block or a lock that ends before the work within it commits: a request, or a transactional method
+ * that takes part in the transaction of a joined request, a step or the guard. The question pauses the JVM, so it follows a
+ * method's first calls, and then at most one call a second.
  */
 final class MonitorCheck {
     /** The classes that begin those transactions, and the classes that begin any. */
@@ -21,13 +35,17 @@ final class MonitorCheck {
     private static final int NAMED_CALLS_MAX = 10;
     /** All calls of a {@code TransactionTemplate} have the same name. */
     private static final int UNNAMED_CALLS_MAX = 500;
+    private static final int LOCKS_MAX = 1000;
     private static final long PAUSE_NS = 1_000_000_000;
 
     private final Pattern owners;
+    /** Null if the manager is no bean. */
+    private final ConfigurableListableBeanFactory beans;
     private final Map<String, Integer> calls = new ConcurrentHashMap<>();
     private volatile long due = System.nanoTime();
 
-    MonitorCheck(String owners) {
+    MonitorCheck(String owners, BeanFactory beans) {
+        this.beans = beans instanceof ConfigurableListableBeanFactory all ? all : null;
         this.owners = Pattern.compile(owners);
     }
 
@@ -47,17 +65,59 @@ final class MonitorCheck {
         while (owner < stack.length && !owners.matcher(stack[owner].getClassName()).matches()) {
             owner++;
         }
-        for (MonitorInfo monitor : owner == stack.length ? new MonitorInfo[0] : thread.getLockedMonitors()) {
+        if (owner == stack.length) {
+            return;
+        }
+        for (MonitorInfo monitor : thread.getLockedMonitors()) {
             StackTraceElement frame = monitor.getLockedStackFrame();
             if (frame != null && monitor.getLockedStackDepth() < owner
                     && !frame.getClassName().startsWith("org.springframework.")) {
-                Integer count = calls.remove(String.valueOf(name)); // so that a refusal also meets the next call
-                jta.reportDoubt(DoubtfulWork.SYNCHRONIZED_BLOCKS, "the synchronized block in " + frame.getClassName() + "."
-                        + frame.getMethodName() + " ends before the work within it commits, because that is part of a joined "
-                        + "request, a step or an effect of the guard. The next thread misses its writes. Lock the rows in the "
-                        + "database instead");
-                calls.put(String.valueOf(name), count == null ? limit : count);
+                report(name, jta::reportDoubt, "the synchronized block in " + frame.getClassName() + "." + frame.getMethodName());
             }
         }
+        Set<String> classes = new HashSet<>();
+        Arrays.stream(stack, 0, owner).forEach(frame -> classes.add(frame.getClassName()));
+        // These may have taken their locks before the transaction.
+        Arrays.stream(stack, owner, stack.length).forEach(frame -> classes.remove(frame.getClassName()));
+        listHeldLocks(classes).forEach(field -> report(name, jta::reportListedDoubt, "the lock in " + field));
+    }
+
+    private void report(String name, BiConsumer<DoubtfulWork, String> reporter, String lock) {
+        Integer count = calls.remove(String.valueOf(name)); // so that a refusal also meets the next call
+        reporter.accept(DoubtfulWork.SYNCHRONIZED_BLOCKS, lock + " ends before the work within it commits, because that is part "
+                + "of a joined request, a step or an effect of the guard. The next thread misses its writes. Lock the rows in "
+                + "the database instead");
+        calls.put(String.valueOf(name), count == null ? UNNAMED_CALLS_MAX : count);
+    }
+
+    /** The JVM would walk its entire heap to list a thread's locks, so this reads the fields of the beans of these classes. */
+    private List<String> listHeldLocks(Set<String> classes) {
+        List<String> fields = new ArrayList<>();
+        for (String name : beans == null ? new String[0] : beans.getBeanDefinitionNames()) {
+            Object found = beans.containsSingleton(name) ? beans.getSingleton(name) : null; // it takes no lock
+            Object target = AopProxyUtils.getSingletonTarget(found);
+            Object bean = target != null ? target : found;
+            if (bean != null && classes.contains(bean.getClass().getName())) {
+                ReflectionUtils.doWithFields(bean.getClass(), field -> {
+                    if (isHeld(field.get(bean))) {
+                        fields.add(field.getDeclaringClass().getName() + "." + field.getName());
+                    }
+                }, MonitorCheck::mayHaveLock);
+            }
+        }
+        return fields;
+    }
+
+    private static boolean mayHaveLock(Field field) {
+        return !field.getDeclaringClass().getName().startsWith("org.springframework.")
+                && (Map.class.isAssignableFrom(field.getType()) ? field.getGenericType() : field.getType()).getTypeName()
+                        .contains("concurrent.locks.") && field.trySetAccessible();
+    }
+
+    private static boolean isHeld(Object value) {
+        return value instanceof ReentrantLock lock && lock.isHeldByCurrentThread()
+                || value instanceof ReentrantReadWriteLock pair && pair.isWriteLockedByCurrentThread()
+                || (value instanceof ConcurrentHashMap<?, ?> map ? map.values().stream() : value instanceof Object[] array
+                        ? Arrays.stream(array) : Stream.empty()).limit(LOCKS_MAX).anyMatch(MonitorCheck::isHeld);
     }
 }

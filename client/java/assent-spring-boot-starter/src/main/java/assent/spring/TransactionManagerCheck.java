@@ -47,7 +47,7 @@ final class TransactionManagerCheck implements SmartInitializingSingleton {
         boolean side = managers.values().stream().allMatch(manager -> isSideManager(manager, primary));
         jta.setFramework(new SpringFramework(jta, localManager, side, properties.stickyRouting(), properties.isStrict(),
                 properties.refusesAllDoubts(), beans.getBean(CacheUses.class).startWatching(jta, beans),
-                new MonitorCheck(MonitorCheck.CALLERS), beans.getBean(ForeignPools.class).workerWrites()));
+                new MonitorCheck(MonitorCheck.CALLERS, beans), beans.getBean(ForeignPools.class).workerWrites()));
         properties.configure(jta.doubtPolicy());
         if (BootClasses.HAS_HIBERNATE && !properties.stickyRouting()) {
             RoutedEntities.install(jta, beans);

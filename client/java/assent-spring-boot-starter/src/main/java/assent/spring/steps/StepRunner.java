@@ -133,7 +133,7 @@ final class StepRunner {
         } catch (Throwable e) {
             if (attempt != null) {
                 requests.report(service -> doubts.warnOfRequest(method, service));
-                attempt.fail(e instanceof ErrorResult ? ": " + e.getMessage() : "", e);
+                attempt.fail(e instanceof ErrorResult ? ": " + e.getMessage() : " with " + e.getClass().getSimpleName(), e);
             }
             if (e instanceof ErrorResult error) {
                 return error.result;
