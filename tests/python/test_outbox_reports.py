@@ -353,7 +353,7 @@ def test_an_update_that_sqlalchemy_skips_is_reported(assent_client, resources, r
 
 
 class Ticket(stacks.Base):
-    __tablename__ = "ticket"
+    __tablename__ = "unflushed_ticket"
     id: orm.Mapped[int] = orm.mapped_column(primary_key=True)
 
 
