@@ -15,6 +15,7 @@ from test_scope import UPDATE
 
 from assent import _local, _sql_text, _unseen_writes
 from assent._blocking import run
+from assent._scope import warn_once
 
 caller, client, service = test_strict_all.caller, test_strict_all.client, test_strict_all.service
 settings = test_strict_all.settings
@@ -105,3 +106,22 @@ def test_only_unique_keys_are_looked_up(request, name):
     ("select * from t join u on true where a = 1 for update", None), ("insert into t values (1)", None)])
 def test_the_columns_by_which_a_statement_locks(text, expected):
     assert _sql_text.read_locked_row(text) == expected
+
+
+@for_services("fastapi-psycopg")
+def test_a_harmless_statement_does_not_use_up_the_warning_of_its_table(caller, service, caplog):
+    def list_accounts(_):
+        with orm.Session(service.engine) as session:
+            session.scalars(sqlalchemy.select(Account.id)).all()
+
+    def count_accounts(_):
+        with orm.Session(service.engine) as session:
+            session.scalar(sqlalchemy.select(sqlalchemy.func.count(Account.id)))
+
+    warn_once.cache_clear()
+    with caller.debit():
+        caller.credit()
+        for service.then in list_accounts, count_accounts, count_accounts:
+            caller.http.post("/hook")
+    sites = [record.message.split()[3] for record in caplog.records if UNSEEN in record.message]
+    assert sites == [f"{__name__}:{one.__code__.co_firstlineno + 2}" for one in (list_accounts, count_accounts)]

@@ -117,10 +117,13 @@ def walk_frames() -> Iterator[FrameType]:
         yield from (frame for frame, _ in traceback.walk_stack(start))
 
 
+def is_own_frame(frame: FrameType) -> bool:
+    return frame.f_globals.get("__name__", "").partition(".")[0] in ("assent", "contextlib")
+
+
 def is_callers_frame(frame: FrameType) -> bool:
     """A context manager that wraps the guard counts as part of it."""
-    package = frame.f_globals.get("__name__", "").partition(".")[0]
-    return package not in ("assent", "contextlib") and not frame.f_code.co_flags & GENERATOR
+    return not is_own_frame(frame) and not frame.f_code.co_flags & GENERATOR
 
 
 def is_application_code(code: CodeType) -> bool:
@@ -130,6 +133,13 @@ def is_application_code(code: CodeType) -> bool:
 def is_application(frame: FrameType) -> bool:
     """The code of a library or a module would also surround work that belongs to no message."""
     return is_application_code(frame.f_code) and frame.f_code.co_name != "<module>"
+
+
+def name_site() -> str:
+    """The application's innermost line.  A warning that names it appears once for each line."""
+    frames = (one for one in walk_frames() if is_application(one) and not is_own_frame(one))
+    frame = next((one for one in frames if not one.f_code.co_filename.startswith("<")), None)  # generated code
+    return "" if frame is None else f" at {frame.f_globals.get('__name__')}:{frame.f_lineno}"
 
 
 def describe_site(frames: Sequence[FrameType]) -> str:

@@ -15,6 +15,7 @@ import zlib
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Literal, get_args
 
+from ._call_sites import name_site
 from ._commit_order import LOCK, Locks
 from ._database import Database
 from ._foreign import query, read_error_code
@@ -84,7 +85,7 @@ RECHECK_FACTOR = 100  # it also waits this many times its own duration
 # Their listeners choose no tenant.
 LIBRARIES = "assent", "sqlalchemy", "django", "opentelemetry", "ddtrace", "sentry_sdk"
 UNSEEN = (
-    "a statement uses {}, which another request or branch of the same transaction has changed, and does not see that "
+    "a statement{} uses {}, which another request or branch of the same transaction has changed, and does not see that "
     "change: do both in one request, or both in steps"
 )
 STALE = (
@@ -496,12 +497,12 @@ class TableUsage:
         resource, unseen, words = self.names[0], self._tables._unseen, sorted(set(WORD.findall(text)))
         changed, row = [word for word in words if hash_table(resource, word) in unseen], read_locked_row(text)
         if row and changed == [row[0]] and any(key <= row[1] for key in unique_keys.get((resource, row[0]), ())):
-            self._expected_miss = UNSEEN.format(f"the table {changed.pop()} at {resource}")
+            self._expected_miss = UNSEEN.format(name_site(), f"the table {changed.pop()} at {resource}")
             self._tables._block.final_checks[self] = self.note_rows
         if changed:
-            self._tables.report(UNSEEN.format(f"the table {changed[0]} at {resource}"))
+            self._tables.report(UNSEEN.format(name_site(), f"the table {changed[0]} at {resource}"))
         elif {ANY, hash_table(resource, ANY)} & unseen and DATA_STATEMENT.search(text):
-            self._tables.report(UNSEEN.format(f"the database {resource}"))
+            self._tables.report(UNSEEN.format(name_site(), f"the database {resource}"))
         elif has_writes(unseen, resource) and is_indirect.get(resource, hash_table(resource, ANY) in unseen):
             self._tables.report(INDIRECT.format(resource), may_refuse=False)
         if "pg_try_advisory" in text and has_writes(unseen, resource) and self._tables.policy != "allow":
