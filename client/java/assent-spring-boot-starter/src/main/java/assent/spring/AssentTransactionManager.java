@@ -206,7 +206,13 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             throws NotSupportedException, SystemException {
         ChangedSessions changed = BootClasses.HAS_HIBERNATE && !definition.isReadOnly() && !jta.isStrict()
                 ? ChangedSessions.find() : null;
-        super.doJtaBegin(transaction, definition);
+        try {
+            super.doJtaBegin(transaction, definition);
+        } finally {
+            if (determineTimeout(definition) != TransactionDefinition.TIMEOUT_DEFAULT) {
+                jta.setTransactionTimeout(0); // JTA would apply it to the thread's inner and later transactions too
+            }
+        }
         if (transaction instanceof Scope scope) {
             scope.begun = jta.getTransaction();
         }
