@@ -62,7 +62,7 @@ enum {
     LEVEL_DOUBTS_SETTLED_FIRST = 11, /* presumeAbort is refused while a transaction is in doubt */
     LEVEL_ACKNOWLEDGE_SHRUNK = 11,   /* a committed saga that has shrunk accepts a repeated acknowledgement */
     LEVEL_CHECKPOINTS = 14,          /* a snapshot may be a checkpoint, which earlier versions cannot read */
-    LEVEL_NEWEST = 24
+    LEVEL_NEWEST = 25
 };
 
 #endif /* STATEMACHINE_LEVEL_H */

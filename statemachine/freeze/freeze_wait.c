@@ -11,8 +11,9 @@
  * Nested transactions wait for each other without a freeze, and these edges count too: one that
  * is unfinished lets go only after its undecided children have decided, and a nested TCC or XA
  * only with the one around it.  They are there from a child's begin on, when it neither holds
- * nor waits, so they close no cycle by themselves.  Source: Holt, Some Deadlock Properties of
- * Computer Systems (1972). */
+ * nor waits, so they close no cycle by themselves.  The exception is a saga, which waits for the
+ * one around it once it has an XA child; a cycle that this closes ends at the waiter's deadline.
+ * Source: Holt, Some Deadlock Properties of Computer Systems (1972). */
 #include <stdlib.h>
 
 #include "statemachine/freeze/freeze.h"
@@ -140,6 +141,16 @@ static void reach_from(struct search *s, struct assent_bytes waiter, struct asse
 
 #define LEVEL_EXACT_ANCESTORS 23
 
+static bool keeps_locks_for_parent(struct search *s, struct assent_bytes xid, const struct txn *t)
+{
+    if (t->mode != TXN_MODE_SAGA)
+        return true;
+    if (s->level < LEVEL_LOCKS_FOR_XA || t->parent.size == 0 || !may_read(s))
+        return false;
+    s->rows += t->children;
+    return nest_has_open_xa(s->store, xid, t);
+}
+
 /* Whose decision it waits for before it lets anything go. */
 static void reach_relatives(struct search *s, struct assent_bytes xid)
 {
@@ -147,7 +158,7 @@ static void reach_relatives(struct search *s, struct assent_bytes xid)
     if (!txn_load(s->store, xid, &t))
         return;
     const bool is_exact = s->level >= LEVEL_EXACT_ANCESTORS;
-    if (t.mode != TXN_MODE_SAGA && !(is_exact && txn_stands(&t) == TXN_ROLLING_BACK)) {
+    if (keeps_locks_for_parent(s, xid, &t) && !(is_exact && txn_stands(&t) == TXN_ROLLING_BACK)) {
         struct txn up = t;
         while (nest_inside(s->store, &up) && may_read(s)) {
             struct store_key parent = {.size = 0};

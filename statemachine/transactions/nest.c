@@ -214,13 +214,32 @@ static bool has_unfinished_step_owner(struct store_txn *store, const struct txn 
     return false;
 }
 
-/* A saga that may still be turned back keeps none, because its siblings could wait for them. */
-bool nest_keeps_locks(struct apply *a, const struct txn *t)
+bool nest_has_open_xa(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+{
+    uint32_t n;
+    bool found = false;
+    if (t->status == TXN_STOPPED)
+        return false;
+    struct store_key *list = nest_list_children(store, xid, t, &n);
+    for (uint32_t i = 0; i < n && !found; i++) {
+        struct txn child;
+        found = txn_load(store, key_bytes(&list[i]), &child) &&
+                ((child.mode == TXN_MODE_XA && child.branches > 0 && !txn_ended(child.status)) ||
+                 nest_has_open_xa(store, key_bytes(&list[i]), &child));
+    }
+    free(list);
+    return found;
+}
+
+/* A saga that may still be turned back keeps them only for work that others cannot see yet, because its
+ * siblings could wait for them. */
+bool nest_keeps_locks(struct apply *a, struct assent_bytes xid, const struct txn *t)
 {
     if (a->level < LEVEL_WHOLE_TREES || (t->children == 0 && t->parent.size == 0))
         return false;
-    return t->status == TXN_COMMITTED ? nest_final(a->txn, t)
-                                      : t->status == TXN_ROLLED_BACK && has_unfinished_step_owner(a->txn, t);
+    if (t->status == TXN_COMMITTED)
+        return nest_final(a->txn, t) || (a->level >= LEVEL_LOCKS_FOR_XA && nest_has_open_xa(a->txn, xid, t));
+    return t->status == TXN_ROLLED_BACK && has_unfinished_step_owner(a->txn, t);
 }
 
 static bool is_undecided(const struct txn *t)
@@ -465,7 +484,7 @@ static void resume_tree(struct apply *a, struct assent_bytes xid, bool is_open)
         return;
     const bool is_stopped = t.status == TXN_STOPPED;
     struct store_key *list = nest_list_children(a->txn, xid, &t, &n);
-    if (txn_ended(t.status) && !(is_open && nest_keeps_locks(a, &t)))
+    if (txn_ended(t.status) && !(is_open && nest_keeps_locks(a, xid, &t)))
         freeze_follow(a, xid, TXN_COMMITTING, t.status, false);
     else if (phase_two_resume_confirms(a, xid, &t))
         txn_save(a, xid, &t);

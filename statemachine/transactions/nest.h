@@ -46,6 +46,8 @@
 #define LEVEL_WHOLE_TREES 20
 /* A failing AT restore lets those of the transactions around it begin. */
 #define LEVEL_BLOCKED_RESTORES 21
+/* A nested saga keeps its locks for an XA descendant, and so waits for the transactions around it. */
+#define LEVEL_LOCKS_FOR_XA 25
 /* Levels below the outermost transaction: what one walk upward reads. */
 #define NEST_DEPTH_MAX 16
 /* Transactions nested in one, at any depth: what one decision may move. */
@@ -95,7 +97,9 @@ bool nest_find_unfinished(struct store_txn *store, struct assent_bytes xid, cons
                           struct store_key *found);
 /* Do its locks outlast its end, until nest_settle() finds that its whole tree has ended, or after a
  * rollback the owner of its steps? */
-bool nest_keeps_locks(struct apply *a, const struct txn *t);
+bool nest_keeps_locks(struct apply *a, struct assent_bytes xid, const struct txn *t);
+/* Has an XA transaction with branches inside it not ended? */
+bool nest_has_open_xa(struct store_txn *store, struct assent_bytes xid, const struct txn *t);
 /* The transaction is removed: so are the rows that name its children, and the one that
  * names it. */
 void nest_forget(struct apply *a, struct assent_bytes xid, const struct txn *t);

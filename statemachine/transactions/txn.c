@@ -146,7 +146,7 @@ void txn_save(struct apply *a, struct assent_bytes xid, struct txn *t)
         move_log_change(a, xid);
     const bool worse = a->level >= LEVEL_OUTCOMES_STAY && t->outcome > t->stored_outcome;
     t->stored_outcome = t->outcome;
-    freeze_follow(a, xid, t->stored, t->status, t->stored != t->status && nest_keeps_locks(a, t));
+    freeze_follow(a, xid, t->stored, t->status, t->stored != t->status && nest_keeps_locks(a, xid, t));
     if (t->stored != t->status || (worse && t->outcome != TXN_OUTCOME_IN_DOUBT))
         nest_moved(a, xid, t);
     if (t->stored != t->status) {

@@ -152,6 +152,54 @@ static void a_saga_keeps_its_lock_for_a_child(void **state)
     assert_string_equal(request_lock(h, "next"), "GRANTED");
 }
 
+/* The saga "q" has the lock.  The work of its child "r" is invisible until "p" commits. */
+static void commit_nested_saga(struct sm_harness *h, unsigned level, const char *child)
+{
+    reach_level(h, level);
+    begun(h, "p", "", "");
+    begun(h, "q", "p", STEP);
+    begun(h, "r", "q", child);
+    queue_behind(h, "q");
+    assert_int_equal(commit(h, "r"), ASSENT_OK);
+    report(h, "q", "01", ACTION, SUCCESS);
+    stands(h, "q", "COMMITTED");
+}
+
+static void a_nested_saga_keeps_its_lock_for_an_xa_child(void **state)
+{
+    struct sm_harness *h = *state;
+    commit_nested_saga(h, 25, "'mode':'XA'," BRANCH);
+    assert_string_equal(request_lock(h, "next"), "WAITING");
+    assert_int_equal(sm_run(h, COMMAND_FREEZE, "{'xid':'p','resource':'k','waitMs':9000}"), ASSENT_DEADLOCK);
+    assert_int_equal(commit(h, "p"), ASSENT_OK);
+    assert_string_equal(request_lock(h, "next"), "WAITING");
+    report(h, "r", "b", CONFIRM, SUCCESS);
+    assert_string_equal(request_lock(h, "next"), "GRANTED");
+}
+
+static void a_rollback_releases_that_lock_after_the_compensation(void **state)
+{
+    struct sm_harness *h = *state;
+    commit_nested_saga(h, 25, "'mode':'XA'," BRANCH);
+    assert_int_equal(rollback(h, "p"), ASSENT_OK);
+    report(h, "r", "b", CANCEL, SUCCESS);
+    assert_string_equal(request_lock(h, "next"), "WAITING");
+    report(h, "q", "01", COMPENSATE, SUCCESS);
+    assert_string_equal(request_lock(h, "next"), "GRANTED");
+}
+
+static void below_level_25_a_nested_saga_releases_its_lock(void **state)
+{
+    commit_nested_saga(*state, 24, "'mode':'XA'," BRANCH);
+    assert_string_equal(request_lock(*state, "next"), "GRANTED");
+}
+
+static void a_nested_saga_keeps_no_lock_for_a_tcc_child(void **state)
+{
+    commit_nested_saga(*state, 25, BRANCH);
+    assert_string_equal(request_lock(*state, "next"), "GRANTED");
+}
+
 static void a_child_keeps_its_lock_until_its_step_is_compensated(void **state)
 {
     struct sm_harness *h = *state;
@@ -306,6 +354,10 @@ int main(void)
         TEST(a_child_keeps_its_lock_for_its_parent_and_its_sibling),
         TEST(children_without_branches_delay_nothing),
         TEST(a_saga_keeps_its_lock_for_a_child),
+        TEST(a_nested_saga_keeps_its_lock_for_an_xa_child),
+        TEST(a_rollback_releases_that_lock_after_the_compensation),
+        TEST(below_level_25_a_nested_saga_releases_its_lock),
+        TEST(a_nested_saga_keeps_no_lock_for_a_tcc_child),
         TEST(a_child_keeps_its_lock_until_its_step_is_compensated),
         TEST(a_root_is_retained_for_its_descendants),
         TEST(a_failing_restore_lets_that_of_the_parent_begin),
