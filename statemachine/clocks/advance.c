@@ -139,10 +139,18 @@ static uint32_t advance_number(struct store_txn *store, enum store_table table, 
     return 1;
 }
 
-static uint32_t advance_vector(struct store_txn *store, struct assent_bytes name, uint64_t margin)
+#define LEVEL_SKIPPED_EPOCHS 25
+
+static uint32_t advance_vector(struct apply *a, struct assent_bytes name, uint64_t margin, struct period lost)
 {
+    struct store_txn *store = a->txn;
     struct domain d;
     domain_load(&d, store, name);
+    if (a->level >= LEVEL_SKIPPED_EPOCHS && lost.status != SM_COUNTERS_CURRENT) {
+        d.skip = MIN(d.skip + margin, CLOCKS_MARGIN_MAX);
+        d.dirty = true;
+        domain_save(&d, store);
+    }
     for (uint32_t i = 0; i < d.n && margin > 0; i++) {
         struct domain_counts seen;
         if (d.members[i].leaving)
@@ -178,7 +186,7 @@ int clocks_advance(struct apply *a)
             kind++;
             continue;
         }
-        visited += kind == KIND_VECTOR ? advance_vector(a->txn, key_bytes(&name), margin)
+        visited += kind == KIND_VECTOR ? advance_vector(a, key_bytes(&name), margin, lost)
                                        : advance_number(a->txn, kinds[kind].table, key_bytes(&name), margin);
         advanced[kind]++;
     }

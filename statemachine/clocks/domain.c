@@ -8,7 +8,7 @@
 #define REGISTRY 0
 
 /* Fixed part of the registry row and of one member in it, in bytes. */
-#define REGISTRY_HEAD_BYTES   (8 + 8 + 8 + 4)
+#define REGISTRY_HEAD_BYTES   (8 + 8 + 8 + 4 + 8 + 8)
 #define REGISTRY_MEMBER_BYTES (8 + 1 + 8 + 4 + 4)
 
 enum { MEMBER_LEAVING = 1, MEMBER_SHOWN = 2 };
@@ -27,7 +27,7 @@ static struct assent_bytes row_key(struct store_key *k, struct assent_bytes cloc
 void domain_load(struct domain *d, struct store_txn *txn, struct assent_bytes clock)
 {
     d->clock = clock;
-    d->epoch = d->oldest = 0;
+    d->epoch = d->oldest = d->skip = d->skipped = 0;
     d->next_number = 1;
     d->n = 0;
     d->dirty = false;
@@ -56,6 +56,10 @@ void domain_load(struct domain *d, struct store_txn *txn, struct assent_bytes cl
         m->name = (struct assent_bytes){d->names + used, name.size};
         used += name.size;
     }
+    if (row.size > 0) {
+        d->skip = row_take_u64(&row);
+        d->skipped = row_take_u64(&row);
+    }
 }
 
 void domain_save(struct domain *d, struct store_txn *txn)
@@ -76,6 +80,10 @@ void domain_save(struct domain *d, struct store_txn *txn)
         row_put_u64(&row, m->final);
         row_put_u32(&row, m->pending);
         row_put_bytes(&row, m->name);
+    }
+    if (d->skip > 0 || d->skipped > 0) {
+        row_put_u64(&row, d->skip);
+        row_put_u64(&row, d->skipped);
     }
     struct store_key key;
     usage_put(txn, STORE_VECTORS, row_key(&key, d->clock, REGISTRY, 0), row_written(&row));
@@ -245,13 +253,32 @@ static bool record_load(const struct domain *d, struct store_txn *txn, uint64_t 
     return true;
 }
 
+/* `epoch` precedes the current one. */
+static uint64_t find_next_epoch(const struct domain *d, struct store_txn *txn, uint64_t epoch)
+{
+    struct store_cursor cursor;
+    struct store_key from;
+    struct assent_bytes key, value;
+    if (d->skipped == 0)
+        return epoch + 1;
+    store_cursor_open(&cursor, txn, STORE_VECTOR_EPOCHS);
+    const bool found = store_cursor_seek(&cursor, record_key(&from, d, epoch + 1), &key, &value);
+    assert(found && key.size == from.size);
+    key = (struct assent_bytes){key.base + key.size - 8, 8};
+    (void)key_take_u64(&key, &epoch);
+    store_cursor_close(&cursor);
+    return epoch;
+}
+
 /* Forget the record of the oldest epoch. */
 static void record_forget(struct domain *d, struct store_txn *txn)
 {
     uint64_t final, newest;
     struct assent_bytes name;
     struct store_key key;
-    d->oldest++;
+    const uint64_t next = find_next_epoch(d, txn, d->oldest);
+    d->skipped -= next - d->oldest - 1;
+    d->oldest = next;
     bool kept = record_load(d, txn, d->oldest, &final, &name);
     assert(kept);
     bool named = domain_dropped(d, txn, name, &newest, &final);
@@ -267,7 +294,9 @@ static void drop(struct domain *d, struct store_txn *txn, uint32_t i)
     const struct domain_member *m = &d->members[i];
     uint8_t bytes[8 + 4 + ASSENT_NAME_BYTES_MAX];
     struct store_key key;
-    d->epoch++;
+    d->epoch += d->skip + 1;
+    d->skipped += d->skip;
+    d->skip = 0;
     struct row_writer row = {bytes, 0, sizeof bytes};
     row_put_u64(&row, m->final);
     row_put_bytes(&row, m->name);
@@ -277,7 +306,7 @@ static void drop(struct domain *d, struct store_txn *txn, uint32_t i)
     usage_put(txn, STORE_VECTOR_EPOCHS, name_key(&key, d, m->name), row_written(&row));
     usage_del(txn, STORE_VECTORS, row_key(&key, d->clock, DOMAIN_SEEN, m->number));
     usage_del(txn, STORE_VECTORS, row_key(&key, d->clock, DOMAIN_SHOWN, m->number));
-    if (d->epoch - d->oldest > DOMAIN_EPOCHS_KEPT)
+    if (d->epoch - d->oldest - d->skipped > DOMAIN_EPOCHS_KEPT)
         record_forget(d, txn);
     memmove(&d->members[i], &d->members[i + 1], (d->n - i - 1) * sizeof d->members[0]);
     d->n--;
@@ -322,9 +351,13 @@ int domain_forward(struct apply *a, const struct domain *d, struct assent_vector
                       (unsigned long long)d->oldest);
     }
     assert(from <= to && to <= d->epoch);
-    for (uint64_t epoch = from + 1; epoch <= to; epoch++) {
-        uint64_t final;
-        struct assent_bytes name;
+    uint64_t final;
+    struct assent_bytes name;
+    if (d->skipped > 0 && from > d->oldest && !record_load(d, a->txn, from, &final, &name))
+        return refuse(a, ASSENT_EPOCH_FORGOTTEN, "epoch %llu was lost in a restore",
+                      (unsigned long long)from);
+    for (uint64_t epoch = from; epoch < to;) {
+        epoch = find_next_epoch(d, a->txn, epoch);
         bool kept = record_load(d, a->txn, epoch, &final, &name);
         assert(kept);
         /* A second record of the same name is of a member this stamp cannot know: its entry is

@@ -15,10 +15,12 @@
  *   6. A member that joins starts from what the retired members knew (rule 4 must hold for it too):
  *      a join happens after the last event of every member retired before it.
  *
- * Stamps older than the oldest kept record are refused, never compared wrongly.
+ * Stamps older than the oldest kept record are refused, never compared wrongly.  So are those of epochs that
+ * a restore has lost: the next retirement skips their numbers.
  *
  * Rows, all under the clock's name
- *   STORE_VECTORS        0          epoch, oldest epoch, next join number, members
+ *   STORE_VECTORS        0          epoch, oldest epoch, next join number, members; unless both are 0,
+ *                                   `skip` and `skipped`
  *   STORE_VECTORS        1, number  what the member has seen: pairs (number, counter)
  *   STORE_VECTORS        2, number  stamps in which others showed counters of it that it did not get here
  *   STORE_VECTORS        3          what retired members knew
@@ -47,6 +49,8 @@ struct domain_member {
 struct domain {
     struct assent_bytes clock; /* borrows from the command */
     uint64_t epoch, oldest, next_number;
+    uint64_t skip;    /* numbers that the next epoch leaves out */
+    uint64_t skipped; /* numbers between `oldest` and `epoch` that were left out */
     uint32_t n;
     bool exists; /* in the store */
     bool dirty;  /* the registry row must be written */

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "sm_harness.h"
+#include "statemachine/clocks/domain.h"
 #include "statemachine/restore_state.h"
 
 #define ok(type, args)     assert_int_equal(sm_run(h, type, args), ASSENT_OK)
@@ -104,11 +105,11 @@ static void the_clock_of_events_stays(void **state)
     ok(COMMAND_INVENTORY_REMOVE, "{'kind':'sequence','name':'default'}");
 }
 
-static void begin_incarnation(struct sm_harness *h, uint64_t incarnation)
+static void begin_incarnation(struct sm_harness *h, unsigned level, uint64_t incarnation)
 {
     char args[160];
-    snprintf(args, sizeof args, "{'level':%d,'draw':9,'cluster':8,'incarnation':%llu,'wallUs':7}",
-             LEVEL_NEWEST, (unsigned long long)incarnation);
+    snprintf(args, sizeof args, "{'level':%u,'draw':9,'cluster':8,'incarnation':%llu,'wallUs':7}", level,
+             (unsigned long long)incarnation);
     ok(COMMAND_FEATURE_LEVEL, args);
 }
 
@@ -116,7 +117,7 @@ static void held_counters_wait_until_all_pages_are_advanced(void **state)
 {
     struct sm_harness *h = *state;
     char args[200], after[32];
-    begin_incarnation(h, 1);
+    begin_incarnation(h, LEVEL_NEWEST, 1);
     make_all(h);
     for (int i = 0; i < 1200; i++) {
         snprintf(args, sizeof args, "{'name':'s%d'}", i);
@@ -124,11 +125,11 @@ static void held_counters_wait_until_all_pages_are_advanced(void **state)
     }
     ok(COMMAND_LAMPORT_SYNC, "{'clock':'full','received':9223372036854775800}");
     assert_int_equal(sm_run(h, COMMAND_CLOCKS_ADVANCE, "{}"), ASSENT_CONFLICT);
-    begin_incarnation(h, 2);
+    begin_incarnation(h, LEVEL_NEWEST, 2);
     assert_int_equal(sm_load_counter_status(h->sm), SM_COUNTERS_STALE);
     ok(COMMAND_SEQUENCE_NEXT, "{'name':'b'}");
     sm_advance(h, 3600000);
-    begin_incarnation(h, 3 | SM_HOLD_COUNTERS);
+    begin_incarnation(h, LEVEL_NEWEST, 3 | SM_HOLD_COUNTERS);
     assert_int_equal(sm_run(h, COMMAND_CLOCKS_ADVANCE, "{'after':'9'}"), ASSENT_INVALID);
     ok(COMMAND_CLOCKS_ADVANCE, "{}");
     assert_int_equal(sm_uint(h, "margin"), 136000000); /* a power of ten, and an hour at 10,000 a second */
@@ -156,14 +157,68 @@ static void held_counters_wait_until_all_pages_are_advanced(void **state)
     assert_int_equal(sm_run(h, COMMAND_CLOCKS_ADVANCE, "{}"), ASSENT_CONFLICT);
 }
 
+static void retire_new_member(struct sm_harness *h, unsigned number)
+{
+    char args[64];
+    snprintf(args, sizeof args, "{'clock':'v','node':'n%u'}", number);
+    ok(COMMAND_VECTOR_JOIN, args);
+    ok(COMMAND_VECTOR_RETIRE, args);
+}
+
+static int compare_with_epoch(struct sm_harness *h, unsigned epoch)
+{
+    char args[64];
+    snprintf(args, sizeof args, "{'clock':'v','a':{'m':1},'epochA':%u}", epoch);
+    return sm_ask(h, QUERY_VECTOR_COMPARE, args);
+}
+
+/* The backup is in epoch 1, and the lost cluster has reached epoch 2. */
+static void retire_around_restore(struct sm_harness *h, unsigned level)
+{
+    begin_incarnation(h, level, 1);
+    ok(COMMAND_VECTOR_TICK, "{'clock':'v','node':'m'}");
+    retire_new_member(h, 0);
+    begin_incarnation(h, level, 2);
+    ok(COMMAND_CLOCKS_ADVANCE, "{'margin':100}");
+    ok(COMMAND_VECTOR_TICK, "{'clock':'v','node':'m'}");
+    assert_int_equal(sm_uint(h, "epoch"), 1);
+    sm_reincarnate(h);
+    retire_new_member(h, 1);
+}
+
+static void a_lost_epoch_is_not_used_again(void **state)
+{
+    struct sm_harness *h = *state;
+    retire_around_restore(h, 25);
+    assert_int_equal(sm_uint(h, "epoch"), 102);
+    assert_int_equal(compare_with_epoch(h, 2), ASSENT_EPOCH_FORGOTTEN);
+    assert_int_equal(sm_ask(h, QUERY_VECTOR_COMPARE, "{'clock':'v','a':{},'epochA':0,'b':{},'epochB':2}"),
+                     ASSENT_EPOCH_FORGOTTEN);
+    for (unsigned i = 2; i < DOMAIN_EPOCHS_KEPT; i++)
+        retire_new_member(h, i);
+    assert_int_equal(compare_with_epoch(h, 0), ASSENT_OK);
+    assert_string_equal(sm_text(h, "order"), "BEFORE");
+    retire_new_member(h, DOMAIN_EPOCHS_KEPT);
+    assert_int_equal(compare_with_epoch(h, 0), ASSENT_EPOCH_FORGOTTEN);
+    assert_int_equal(compare_with_epoch(h, 1), ASSENT_OK);
+    retire_new_member(h, DOMAIN_EPOCHS_KEPT + 1);
+    assert_int_equal(compare_with_epoch(h, 1), ASSENT_EPOCH_FORGOTTEN);
+    assert_int_equal(compare_with_epoch(h, 102), ASSENT_OK);
+}
+
+static void below_level_25_it_is(void **state)
+{
+    retire_around_restore(*state, 24);
+    assert_int_equal(sm_uint(*state, "epoch"), 2);
+}
+
 int main(void)
 {
 #define T(f) cmocka_unit_test_setup_teardown(f, sm_harness_setup, sm_harness_teardown)
     const struct CMUnitTest tests[] = {
-        T(each_name_is_listed_once),
-        T(what_is_removed_begins_anew_and_nothing_else_is_touched),
-        T(the_clock_of_events_stays),
-        T(held_counters_wait_until_all_pages_are_advanced),
+        T(each_name_is_listed_once),       T(what_is_removed_begins_anew_and_nothing_else_is_touched),
+        T(the_clock_of_events_stays),      T(held_counters_wait_until_all_pages_are_advanced),
+        T(a_lost_epoch_is_not_used_again), T(below_level_25_it_is),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
