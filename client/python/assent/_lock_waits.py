@@ -36,9 +36,10 @@ if TYPE_CHECKING:
 
 FIRST_PAUSE_SECONDS = 0.2
 PAUSE_SECONDS_MAX = 2.0
-# Without the privilege to see lock waits, a statement counts as blocked after this time.  So does one behind a schema
-# change, which may give up by itself.
+# Without the privilege to see lock waits, a statement counts as blocked after this time.
 BLOCKED_SECONDS = 5
+# A schema change in front of the statement may give up by itself.
+TABLE_WAIT_SECONDS = 5
 DEADLOCK = (
     "deadlock: the request waits for a lock at {} that an earlier request of the same transaction holds until the "
     "commit, or behind a schema change that waits for it; change a row in one request only"
@@ -104,7 +105,7 @@ class PostgreSqlWaiter:
     def is_blocked(self, connection: Any, relatives: set[str], sessions: set[int]) -> bool:
         holders, now = query(connection, self.HOLDERS.format(self.session)), time.monotonic()
         waits = self._table_waits = {gid: self._table_waits.get(gid, now) for _, gid, is_table in holders if is_table}
-        gids = {gid for _, gid, _ in holders if gid and (gid not in waits or now - waits[gid] >= BLOCKED_SECONDS)}
+        gids = {gid for _, gid, _ in holders if gid and (gid not in waits or now - waits[gid] >= TABLE_WAIT_SECONDS)}
         self.blockers = [{read_gtrid(gid)} for gid in gids]
         return any(pid in sessions for pid, _, _ in holders) or any(one <= relatives for one in self.blockers)
 
@@ -294,7 +295,7 @@ class LockWatch(Watch):
         self._parents = {node["xid"]: node.get("parent", "") for node in tree["nodes"]}
         for xid in {node["xid"] for node in tree["nodes"] if node["status"] == "PREPARING"} - set(self._gtrids):
             branches = (await self._transport.request("GET", f"transaction/{quote(xid)}", {}))["branches"]
-            self._gtrids[xid] = {one["preparedId"].rpartition(":")[0] for one in branches if "preparedId" in one}
+            self._gtrids[xid] = {read_gtrid(one["preparedId"]) for one in branches if "preparedId" in one}
         return set().union(*self._gtrids.values())
 
     @contextlib.contextmanager
@@ -328,7 +329,7 @@ class LockWatch(Watch):
             await self._check_holders(HELD_BY_CALLER.format(resource), local, waiter, self._list_callers(resource))
             stopped = self._list_stopped(resource)
             if relatives or stopped:
-                gtrids = {other.database.prepared_id.rpartition(":")[0] for other, _ in stopped}
+                gtrids = {read_gtrid(other.database.prepared_id) for other, _ in stopped}
                 cause = (BLOCKED_LOOP if stopped else DEADLOCK).format(resource)
                 sessions = {session for _, session in stopped}
                 is_blocked = functools.partial(waiter.is_blocked, relatives=relatives | gtrids, sessions=sessions)
