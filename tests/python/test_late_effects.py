@@ -304,6 +304,21 @@ def test_an_async_session_that_chooses_its_engine_gets_the_joined_connection(ass
     bank.check(101, 100)
 
 
+@pytest.mark.parametrize("commits, goes_on, report", [(True, False, "logged"), (True, True, ""), (False, False, "")])
+def test_a_commit_of_the_session_just_before_an_exception_is_logged(assent_client, bank, caplog, commits, goes_on, report):
+    """As for the record of a failure, which a local transaction would keep."""
+    engine = sqlalchemy.create_engine(bank.servers[0].url, poolclass=sqlalchemy.NullPool)
+    with expect_report(report, "commit() has not kept", caplog), pytest.raises(KeyError):
+        with assent.sqlalchemy.begin(assent_client.transaction(wait=90), {Account: ("postgresql", engine)}) as session:
+            session.get(Account, bank.account).balance += 1
+            session.commit() if commits else session.flush()
+            if goes_on:
+                session.get(Account, bank.account).balance += 1
+                session.flush()
+            raise KeyError
+    bank.check(100, 100)
+
+
 def test_the_first_message_of_a_process_that_outlives_its_atomic_is_logged(assent_node, receiver):
     program = """if True:
         import sys, assent, django.conf, django.db.transaction

@@ -21,6 +21,7 @@ from sqlalchemy.ext.asyncio import AsyncSession
 from stacks import Account, Django, Session, Stack, enter, resolve
 
 import assent
+import assent.sqlalchemy
 
 STACKS = [Stack(Session, "psycopg", "postgresql"), Stack(Session, "asyncpg", "postgresql"),
           Stack(Session, "pymysql", "mariadb"), Stack(Session, "aiomysql", "mariadb"),
@@ -643,3 +644,29 @@ def test_a_cluster_that_cannot_wait_for_a_branch_is_not_asked_for_each_message(a
                 outbox.send(session, receiver.url, number)
     until(lambda: len(receiver) == 2, "both arrive")
     assert asked == [True, False, False]
+
+
+@pytest.mark.parametrize("commits", [True, False])
+def test_a_session_of_a_global_transaction_sends_through_the_outboxs_database(assent_client, bank, receiver, commits):
+    engines = [(one.name, sqlalchemy.create_engine(one.url, poolclass=sqlalchemy.NullPool)) for one in bank.servers]
+    binds = {Account: engines[0], sqlalchemy.Table("other", sqlalchemy.MetaData()): engines[1]}
+    outboxes = [assent.Outbox(assent_client, name) for name, _ in engines]
+    with contextlib.suppress(KeyError), assent.sqlalchemy.begin(assent_client.transaction(wait=90), binds) as session:
+        session.get(Account, bank.account, with_for_update=True).balance += 1
+        for number, outbox in enumerate(outboxes):
+            with session.begin_nested():
+                outbox.send(session, receiver.url, number, key=str(number))
+        if not commits:
+            raise KeyError
+    for number, outbox in enumerate(outboxes):
+        with orm.Session(engines[number][1]) as session, session.begin():
+            outbox.send(session, receiver.url, 9, key=str(number))
+    until(lambda: receiver.count(9) == 2, "the later messages of both keys have arrived")
+    assert sorted(receiver) == [0, 1] * commits + [9, 9]
+    bank.check(100 + commits, 100)
+
+
+def test_a_session_without_a_default_database_is_refused(assent_client, bank, receiver):
+    engine = sqlalchemy.create_engine(bank.servers[0].url, poolclass=sqlalchemy.NullPool)
+    with orm.Session(binds={Account: engine}) as session, pytest.raises(ValueError, match="bind="):
+        assent.Outbox(assent_client, "postgresql").send(session, receiver.url, 1)

@@ -140,12 +140,12 @@ class FrameworkSender(Sender, Protocol):
         """That of the open transaction, whose end calls its methods."""
 
 
-async def open_sender(handle: object) -> FrameworkSender:
+async def open_sender(handle: object, resource: str) -> FrameworkSender:
     packages = {package for package, _ in list_classes(handle)}
     if "sqlalchemy" in packages:
         from ._outbox_sqlalchemy import open_session
 
-        return await open_session(handle)
+        return await open_session(handle, resource)
     if "django" in packages or (isinstance(handle, str) and "django.db" in sys.modules):
         from ._outbox_django import DjangoSender
 
@@ -169,9 +169,9 @@ def check_missing_key(send: F) -> F:
     """Only a wrapper can tell an explicit None from the default."""
 
     @functools.wraps(send)
-    async def send_checked(outbox: object, /, transaction: object, *args: Any, **options: Any) -> Any:
+    async def send_checked(outbox: "BaseOutbox", /, transaction: object, *args: Any, **options: Any) -> Any:
         xid = await send(outbox, transaction, *args, **options)
-        if options.get("key", "") is None and (await open_sender(transaction)).has_object_without_id():
+        if options.get("key", "") is None and (await open_sender(transaction, outbox._resource)).has_object_without_id():
             warn_once(UNFLUSHED_KEY)
         return xid
 
@@ -373,7 +373,7 @@ class AsyncOutbox(BaseOutbox):
         """
         is_independent = fields.pop("independent", False)
         message = create_message(url, payload, key, fields)
-        sender = await open_sender(transaction)
+        sender = await open_sender(transaction, self._resource)
         if key is not None:
             if self._unlocked != "allow":
                 sender.watch_updates(self._report_skipped_update)

@@ -27,9 +27,9 @@ from ._outbox_unlocked import ASSIGNMENTS, check_flush, get_assignments
 from ._scope import log, warn_once
 from ._sql_text import LOCKING_READ
 from ._sqlalchemy_drops import check_last_detached, last_detached
-from ._sqlalchemy_internals import autoflush, call, has_begun
+from ._sqlalchemy_internals import JOINED, autoflush, call, has_begun
 
-# In Session.info, what its transaction has sent.  In Connection.info, a list of that for all sessions that use it.
+# In Session.info, what its transaction has sent, by bind.  In Connection.info, a list of that for all its sessions.
 PENDING = "assent.outbox"
 # In Session.info: one of its transactions has ended.
 REUSED = "assent.outbox.reused"
@@ -43,6 +43,7 @@ SHARED_SESSION = (
     "send() has got a thread's scoped_session in an event loop, whose tasks share it.  Another request's rollback may "
     "undo the writes that precede the message: give each request a session of its own"
 )
+UNBOUND = "send() uses the session's default database, and it has none: pass the outbox's engine to the session as bind="
 NOT_COMMITTED = (
     "a session has ended without commit() after send(), so its messages are not delivered: "
     "send before the commit, or call rollback() to discard them"
@@ -135,7 +136,8 @@ def record_release(connection: Connection, *details: object) -> None:
 def record_rollback(session: Session) -> None:
     """`close()` rolls back without this event."""
     if PENDING in session.info and not session.in_nested_transaction():
-        decide(session.info[PENDING])
+        for pending in session.info[PENDING].values():
+            decide(pending)
 
 
 @event.listens_for(Session, "after_transaction_end")
@@ -147,15 +149,14 @@ def release_messages(session: Session, transaction: SessionTransaction) -> None:
     if last_detached.get():
         last_detached.set(None)
     is_reused, session.info[REUSED] = REUSED in session.info, True
-    if not (pending := session.info.pop(PENDING, None)):
-        return
-    run_hook(pending, pending.after_end())
     error, handled = sys.exc_info()[1], session.info.pop(HANDLED, None)
-    if decide(pending) and (pending.tables or pending.prepared):
-        if error is None and is_reused and pending in lost:
-            raise Error("INVALID", NOT_COMMITTED)
-        if error is None or error is handled:
-            warn_once(NOT_COMMITTED)
+    for pending in session.info.pop(PENDING, {}).values():
+        run_hook(pending, pending.after_end())
+        if decide(pending) and (pending.tables or pending.prepared):
+            if error is None and is_reused and pending in lost:
+                raise Error("INVALID", NOT_COMMITTED)
+            if error is None or error is handled:
+                warn_once(NOT_COMMITTED)
 
 
 @functools.lru_cache(maxsize=256)
@@ -165,10 +166,13 @@ def compile_text(sql: str) -> TextClause:
 
 
 class SessionSender:
-    def __init__(self, session: Session, connection: Connection) -> None:
-        self.database = wrap_connection(connection.connection.driver_connection)
-        self._session = session
-        self._connection = connection
+    def __init__(self, session: Session, resource: str) -> None:
+        self._session, self._bind = session, session.info.get(JOINED, {}).get(resource)
+        try:
+            self._connection = session.connection(None if self._bind is None else {"bind": self._bind})
+        except exc.UnboundExecutionError as error:
+            raise ValueError(UNBOUND) from error
+        self.database = wrap_connection(self._connection.connection.driver_connection)
 
     def _execute(self, sql: str, values: tuple[object, ...]) -> CursorResult[Any]:
         parameters = {f"v{i}": value for i, value in enumerate(values)}
@@ -200,17 +204,18 @@ class SessionSender:
         return self._connection.get_nested_transaction() if is_nested else None
 
     def get_pending(self) -> Pending:
-        if PENDING not in self._session.info:
-            created = self._session.info[PENDING] = Pending(self.database)
+        by_bind: dict[Connection | None, Pending] = self._session.info.setdefault(PENDING, {})
+        if self._bind not in by_bind:
+            created = by_bind[self._bind] = Pending(self.database)
             self._session.info[HANDLED] = sys.exc_info()[1]
             savepoint = self._find_savepoint()
-            is_own = savepoint is not None or isinstance(self._session.get_bind(), Engine)
+            is_own = savepoint is not None or isinstance(self._bind or self._session.get_bind(), Engine)
             is_own = is_own or has_begun(self._session, self._connection)
             if is_own and id(self.database.connection) not in enlisted:
                 undecided[created] = weakref.finalize(self._session, report_loss, created)
                 if savepoint is not None:
                     savepoints[savepoint] = created
-        pending: Pending = self._session.info[PENDING]
+        pending = by_bind[self._bind]
         if pending not in (sent := self._connection.info.setdefault(PENDING, [])):  # or its connection has committed
             if sent:  # the messages of all sessions keep their order
                 pending.unstamped, pending.keys = sent[0].unstamped, sent[0].keys
@@ -218,7 +223,7 @@ class SessionSender:
         return pending
 
 
-async def open_session(handle: Any) -> SessionSender:
+async def open_session(handle: Any, resource: str) -> SessionSender:
     is_scoped = {"scoped_session", "async_scoped_session"} & {name for _, name in list_classes(handle)}
     target = handle() if is_scoped else handle
     session = getattr(target, "sync_session", target)
@@ -232,4 +237,4 @@ async def open_session(handle: Any) -> SessionSender:
         raise TypeError("a Session needs Outbox, and an AsyncSession needs AsyncOutbox")
     if is_scoped and isinstance(handle.registry, util.ThreadLocalRegistry) and is_in_event_loop():
         warn_once(SHARED_SESSION)
-    return await call(is_async, lambda: SessionSender(session, session.connection()))
+    return await call(is_async, lambda: SessionSender(session, resource))

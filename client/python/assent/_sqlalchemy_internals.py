@@ -17,6 +17,9 @@ from ._scope import warn_once
 T = TypeVar("T")
 Connect = Callable[[Any, Any], Connection]  # takes an engine or connection, and execution options
 
+# In Session.info of assent.sqlalchemy.begin(): by resource, the connection that has joined.
+JOINED = "assent.joined"
+
 checked_engines: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
@@ -203,6 +206,7 @@ class DeferredHooks:
     """
 
     def __init__(self) -> None:
+        self.on_commit: Callable[[], object] = int  # not for a savepoint of the application
         self._is_committing = False
         self._calls: list[Callable[[], object]] = []
 
@@ -219,6 +223,8 @@ class DeferredHooks:
 
     def _note_commit(self, listeners: Any, session: Session) -> None:
         self._is_committing = bool(listeners) and not session.in_nested_transaction()
+        if not session.in_nested_transaction():
+            self.on_commit()
 
     def _note_end(self, listeners: Any, session: Session, transaction: SessionTransaction) -> None:
         is_deferred, self._is_committing = self._is_committing and transaction.parent is None, False

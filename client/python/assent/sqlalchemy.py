@@ -10,8 +10,9 @@ from sqlalchemy.orm import Session, make_transient
 
 from . import AsyncTransaction, Transaction
 from ._errors import OutcomeUnknown, wrap_hook_errors
-from ._scope import log
-from ._sqlalchemy_internals import DeferredHooks, call_after_commit, check_factories, has_after_commit
+from ._savepoints import has_changes
+from ._scope import REMEDY, Block, current, log, warn_once
+from ._sqlalchemy_internals import JOINED, DeferredHooks, call_after_commit, check_factories, has_after_commit
 from ._transaction import BaseTransaction
 
 if TYPE_CHECKING:  # the import needs greenlet
@@ -20,6 +21,10 @@ if TYPE_CHECKING:  # the import needs greenlet
 __all__ = ["begin", "begin_async"]
 
 E = TypeVar("E")
+LOST_COMMIT = (
+    "an exception follows the commit() of a global transaction's session.  That commit() has not kept its work, because "
+    f"only the end of the block commits: write the record of a failure after the block, {REMEDY}"
+)
 
 
 def _list_engines(binds: Mapping[Any, tuple[str, E]]) -> list[tuple[str, E]]:
@@ -32,7 +37,9 @@ def _open_session(factory: Any, default: Any, binds: Mapping[Any, Any], connecti
         check_factories(engine, "pass it to assent.sqlalchemy.begin() as `factory`")
     bound = {key: connections[bind] for key, bind in binds.items()}
     options = {"bind": None, "expire_on_commit": False} | options
-    return (factory or default)(binds=bound, join_transaction_mode="create_savepoint", **options)
+    session = (factory or default)(binds=bound, join_transaction_mode="create_savepoint", **options)
+    session.info[JOINED] = {name: getattr(one, "sync_connection", one) for (name, _), one in connections.items()}
+    return session
 
 
 def _replace_engines(session: Session, connections: Iterable[Any]) -> None:
@@ -58,6 +65,21 @@ def _undo_inserts() -> Iterator[Callable[[Session], None]]:
         if not isinstance(error, OutcomeUnknown) and not any(tx._has_committed() for tx in transactions):
             for instance in [one for state in inserted if (one := state.object) is not None]:
                 make_transient(instance)
+        raise
+
+
+@contextlib.contextmanager
+def _watch_commits(hooks: DeferredHooks) -> Iterator[None]:
+    """If more work has followed a commit, the application presumably wants the rollback of both."""
+    block, positions = current.get(), []
+    assert isinstance(block, Block)
+    effects = block.effects[-1]
+    hooks.on_commit = lambda: positions.append(len(effects))
+    try:
+        yield
+    except Exception:
+        if positions[-1:] == [len(effects)] and has_changes(block):
+            warn_once(LOST_COMMIT)
         raise
 
 
@@ -96,7 +118,8 @@ def begin(
                 _replace_engines(session, connections.values())
                 watch_inserts(session)
                 with hooks.defer(session):
-                    yield session
+                    with _watch_commits(hooks):
+                        yield session
                     session.commit()
         _run_hooks(session, tx)
     finally:
@@ -126,7 +149,8 @@ async def begin_async(
                 _replace_engines(session.sync_session, (one.sync_connection for one in connections.values()))
                 watch_inserts(session.sync_session)
                 with hooks.defer(session.sync_session):
-                    yield session
+                    with _watch_commits(hooks):
+                        yield session
                     await session.commit()
         await session.run_sync(_run_hooks, tx)
     finally:
