@@ -420,10 +420,12 @@ def test_an_insert_that_follows_a_check_during_another_transactions_insert(calle
     with expect_report("", "rely on a unique key", caplog):
         order()
         order()
-    with expect_report(report, "rely on a unique key", caplog), caller.client.transaction(wait=90):
-        caller.http.post("/hook")
-        with assent.outside(), concurrent.futures.ThreadPoolExecutor(1) as pool:
-            pool.submit(order).result()
+    for _ in range(2):  # one handler's warning does not hide that of another
+        with expect_report(report, "rely on a unique key", caplog), caller.client.transaction(wait=90):
+            caller.http.post("/hook")
+            with assent.outside(), concurrent.futures.ThreadPoolExecutor(1) as pool:
+                pool.submit(order).result()
+        assert (f"at {__name__}:" in caplog.text) == bool(report)
 
 
 @for_services("fastapi-psycopg", "fastapi-pymysql")
@@ -559,6 +561,10 @@ def test_hooks_caches_and_routines_that_outlast_a_local_transaction(caller, serv
             (lambda alias: django.db.transaction.on_commit(lambda: write(alias), alias), "after the caller's commit", "logged"),
             (lambda alias: cache.set("seen", 1), "writes to the cache", ""),
             (lambda alias: cache.set("seen", 1) or write(alias), "writes to the cache", "logged"),
+            (lambda alias: cache.delete("total"), "removes from the cache", ""),
+            (lambda alias: write(alias) or cache.delete("total"), "removes from the cache", "logged"),
+            (lambda alias: write(alias) or cache.clear(), "removes from the cache", "logged"),
+            (lambda alias: write(alias) or django.db.transaction.on_commit(cache.clear, alias), "removes from the cache", ""),
             (lambda alias: save_session("cache") or write(alias), "writes to the cache", ""),
             (lambda alias: save_session("cached_db") or write(alias), "writes to the cache", "logged"),
             (lambda alias: call(alias, "select use_tenant()"), SEVERAL, ""),

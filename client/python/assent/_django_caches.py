@@ -1,4 +1,4 @@
-"""Warns of a write to Django's cache that would outlast the rollback of its joined request or step."""
+"""Warns of a change of Django's cache that outlasts the rollback of its joined request or step, or precedes the commit."""
 
 import contextlib
 import functools
@@ -15,7 +15,8 @@ from ._methods import replace_once
 from ._savepoints import has_changes
 from ._scope import REMEDY, Block, current, warn_or_refuse
 
-METHODS = {"add", "set", "set_many", "incr", "decr"}
+WRITES = {"add", "set", "set_many", "incr", "decr"}
+REMOVALS = {"delete", "delete_many", "delete_pattern", "clear"}
 # What these store does not stand for the request's work.
 INCIDENTAL_MODULES = ("django.contrib.sessions.", "django.middleware.cache", "rest_framework.throttling")
 # The cache would keep a session that the database has rolled back.
@@ -24,23 +25,30 @@ KEPT = (
     "a joined request or step that changes data also writes to the cache, which keeps that value after a rollback, so "
     f"a repetition may take the work for done: use the database or, in a joined request, on_commit(), {REMEDY}"
 )
+REFILLED = (
+    "a joined request that changes data also removes from the cache, which others may fill with the old rows before the "
+    f"caller commits: use on_commit(), {REMEDY}"
+)
 
 
-def check_at_end(block: Block, may_refuse: bool) -> None:
-    if has_changes(block, counts_undone=True):
-        warn_or_refuse(block if may_refuse else None, KEPT)
+def check_at_end(block: Block, warning: str, may_refuse: bool) -> None:
+    if has_changes(block, counts_undone=warning == KEPT):
+        warn_or_refuse(block if may_refuse else None, warning)
 
 
-def write(original: Callable[..., Any], *args: Any, **options: Any) -> Any:
-    block = current.get()
-    if isinstance(block, Block) and (block.is_joined if block.step is None else block.step.op == "try"):
+def change(warning: str, original: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
+    block, is_write = current.get(), warning == KEPT
+    if isinstance(block, Block) and (block.is_joined if block.step is None else is_write and block.step.op == "try"):
         # A middleware's frame also surrounds the view, so only the nearest callers count.
         frames = itertools.islice(traceback.walk_stack(sys._getframe()), 6)
         callers = [f"{frame.f_globals.get('__name__')}.{frame.f_code.co_name}" for frame, _ in frames]
         is_own = not any(caller.startswith(INCIDENTAL_MODULES) for caller in callers)
         if is_own or CACHED_SESSION in callers:
-            block.final_checks[KEPT, is_own] = functools.partial(check_at_end, block, is_own)
+            block.final_checks[warning, is_own] = functools.partial(check_at_end, block, warning, is_own and is_write)
     return original(*args, **options)
+
+
+write, remove = functools.partial(change, KEPT), functools.partial(change, REFILLED)
 
 
 def watch_caches() -> None:
@@ -48,5 +56,5 @@ def watch_caches() -> None:
         if not cache["BACKEND"].endswith((".DatabaseCache", ".DummyCache")):
             with contextlib.suppress(ImportError):  # Django reports it at the first use
                 for kind in import_string(cache["BACKEND"]).__mro__:
-                    for name in METHODS & vars(kind).keys():
-                        replace_once(kind, name, write)
+                    for name in (WRITES | REMOVALS) & vars(kind).keys():
+                        replace_once(kind, name, write if name in WRITES else remove)

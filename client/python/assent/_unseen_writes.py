@@ -101,15 +101,15 @@ TRIED_LOCK = (
     "its work: do both in one request, or both in steps"
 )
 OVERWRITE = (
-    "a joined request overwrites a row of {} at {}, which it has read without a lock while another transaction was "
+    "a joined request{} overwrites a row of {} at {}, which it has read without a lock while another transaction was "
     "prepared.  A lock of the application ends before that commit: read the row with SELECT FOR UPDATE"
 )
 CHECKED_INSERT = (
-    "a joined request inserts into {} at {}, which it has read without a lock before another transaction's change had "
-    "committed.  A lock of the application ends before that commit: rely on a unique key, or first lock a row"
+    "a joined request{} inserts into {} at {}, which it has read without a lock before another transaction's change "
+    "had committed.  A lock of the application ends before that commit: rely on a unique key, or first lock a row"
 )
 CHECKED_DEBIT = (
-    "a joined request subtracts from {} at {}, which it has read without a lock while another transaction was "
+    "a joined request{} subtracts from {} at {}, which it has read without a lock while another transaction was "
     "prepared.  A lock of the application ends before that commit: check the limit in the UPDATE, or first lock the row"
 )
 EARLY_LISTENER = (
@@ -154,8 +154,8 @@ views: dict[str, tuple[float, set[str]]] = {}  # by database: their names, after
 trigger_checks: dict[str, float] = {}  # by database: until when it counts as having no deferred trigger that writes
 outside_tables: set[str] = set()  # those into which blocks have inserted in `outside()`
 # By resource, table and warning, the changes that joined requests have made after a read without a lock.  Each has the
-# latest such request, or None once it has caused its warning and so needs no further query.
-races: dict[tuple[str, str, str], weakref.ref[Block] | None] = {}
+# latest such request.
+races: dict[tuple[str, str, str], weakref.ref[Block]] = {}
 
 
 def check_policy(policy: object) -> Policy:
@@ -388,10 +388,9 @@ class TableUsage:
         if self._tables.policy == "allow" or read_start(sql, 6) != "select":
             return
         text = sql.lower()
-        for (resource, table, warning), latest in races.copy().items():
-            is_watched = latest is not None or (warning == OVERWRITE and self._tables.policy == "refuse")
+        for resource, table, _ in races.copy():
             is_first_read = resource == self.names[0] and table in text and table not in self._is_contended
-            if not is_watched or not is_first_read or LOCKING_READ.search(text):
+            if not is_first_read or LOCKING_READ.search(text):
                 continue
             self._is_contended[table] = False
             if database.HAS_SETTINGS:
@@ -449,7 +448,7 @@ class TableUsage:
         target = WRITE.match(text) if text.startswith("update") and not INCREMENT.search(text) else None
         overwritten = target[1] if target is not None and self._reads and self._has_read(target[1]) else None
         if overwritten and is_request and self._record_race(overwritten, OVERWRITE):
-            tables.report(OVERWRITE.format(overwritten, resource))
+            tables.report(OVERWRITE.format(name_site(), overwritten, resource))
         if tables._unseen or self._stale:
             self._check(INSERT.sub(" ", text), target and target[1])
         if is_request and "lock" in text and UNLOCK.search(text):
@@ -457,10 +456,8 @@ class TableUsage:
 
     def _record_race(self, table: str, warning: str, is_contended: bool = False) -> bool:
         """Return whether another transaction was changing the table when this request read it."""
-        key = self.names[0], table, warning
-        is_contended |= self._is_contended.get(table, False)
-        races[key] = None if is_contended or races.get(key, True) is None else weakref.ref(self._tables._block)
-        return is_contended
+        races[self.names[0], table, warning] = weakref.ref(self._tables._block)
+        return is_contended or self._is_contended.get(table, False)
 
     def _follow_checks(self, text: str) -> None:
         """A request may look for a row before it inserts one, or check a balance before it subtracts from it.
@@ -474,11 +471,11 @@ class TableUsage:
                 self._checks.setdefault(word, other is not None and other in other.open_blocks)
         elif (found := INSERT.match(text)) and (table := found[1]) in self._checks:
             if self._record_race(table, CHECKED_INSERT, self._checks[table]):
-                warn_once(CHECKED_INSERT.format(table, resource) + DECLARATION)
+                warn_once(CHECKED_INSERT.format(name_site(), table, resource) + DECLARATION)
         elif (found := WRITE.match(text)) and (table := found[1]) in self._checks:
             is_debit = self._is_checked_debit(text)
             if is_debit and self._record_race(table, CHECKED_DEBIT):
-                warn_once(CHECKED_DEBIT.format(table, resource) + DECLARATION)
+                warn_once(CHECKED_DEBIT.format(name_site(), table, resource) + DECLARATION)
 
     def _is_checked_debit(self, text: str) -> bool:
         """Whether the statement subtracts from a column that was read, and has no condition on it."""
