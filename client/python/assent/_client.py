@@ -318,7 +318,10 @@ class AsyncClient(BaseClient):
         return await self._transport.fetch_timestamp()
 
     async def sequence(self, name: str, count: int = 1, *, key: str | None = None) -> range:
-        """Allocate the next numbers of a gapless sequence.  A repetition with the same `key` gets the same ones."""
+        """Allocate the next numbers of a sequence.  A repetition with the same `key` gets the same ones.
+
+        No rollback returns them, so your rows have a gap unless you repeat the work with that key.
+        """
         numbers = await self._transport.request("POST", f"sequence/{quote(name)}", {"count": count}, key)
         return range(numbers["first"], numbers["last"] + 1)
 

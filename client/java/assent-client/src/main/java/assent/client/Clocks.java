@@ -24,7 +24,7 @@ public final class Clocks {
         return client.fetchTimestamp();
     }
 
-    /** The next number of a gapless sequence. */
+    /** The next number of a sequence. No rollback returns it, so rows that are numbered with it may have gaps. */
     public long next(String sequence) {
         return client.post("/sequence/" + AssentClient.encode(sequence), Map.of()).path("last").longValue();
     }
