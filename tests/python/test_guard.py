@@ -285,12 +285,41 @@ def test_a_transaction_that_the_driver_has_not_noticed_is_refused(server, connec
 
 
 @pytest.mark.parametrize("server", ["mariadb", "mysql"], indirect=True)
+@pytest.mark.parametrize("way", ["view", "columns"])
+@pytest.mark.parametrize("change, error", [
+    ("comment ''", ""), ("drop primary key", "lacks its primary key"), ("engine = MEMORY", "an engine without transactions"),
+    ("drop primary key, add primary key (xid, branch, create_time)", "lacks its primary key")])
+def test_a_table_whose_definition_is_hidden_is_probed(server, way, change, error):
+    table, user, columns = f"hidden_{server.account}", f"u{server.account}", "(xid, branch, state, token, calls, update_time)"
+    with contextlib.ExitStack() as stack:
+        server.run(f"create table {table} like assent_branch")
+        stack.callback(server.run, f"drop table {table}")
+        server.run(f"alter table {table} {change}")
+        server.run(f"create user {user}@'127.0.0.1'")
+        stack.callback(server.run, f"drop user {user}@'127.0.0.1'")
+        if way == "view":
+            server.run(f"create view {table}_view as select * from {table}")
+            stack.callback(server.run, f"drop view {table}_view")
+        name, columns = (f"{table}_view", "") if way == "view" else (table, columns)
+        server.run(f"grant select {columns}, insert {columns}, update {columns} on {name} to {user}@'127.0.0.1'")
+        connection = stack.enter_context(pymysql.connect(host="127.0.0.1", port=server.port, user=user, database="bank",
+                                                         ssl_disabled=True))
+        for is_first in [True] if error else [True, False]:
+            with pytest.raises(assent.Error, match=error) if error else contextlib.nullcontext():
+                with assent.Guard(key=None, table=name).enter(connection, make_request("try", "x")) as call:
+                    assert call.first == is_first
+        assert error or server.run(f"select calls from {table}") == [(2,)]
+
+
+@pytest.mark.parametrize("server", ["mariadb", "mysql"], indirect=True)
 def test_a_table_without_transactions_is_refused(server, connection):
     server.run(f"create table myisam_{server.account} (xid char(9) primary key) engine = MyISAM")
     guard = assent.Guard(key=None, table=f"myisam_{server.account}")
-    servers.execute(connection, "/*M! set sql_mode = 'NO_TABLE_OPTIONS' */")
+    servers.execute(connection, f"set sql_mode = '{'ANSI' if server.name == 'mysql' else 'NO_TABLE_OPTIONS'}'")
+    mode = execute(connection, "select @@sql_mode")
     with pytest.raises(assent.Error, match="an engine without transactions"), guard.enter(connection, make_request("try", "x")):
         pass
+    assert execute(connection, "select @@sql_mode") == mode
     server.run(f"drop table myisam_{server.account}")
 
 

@@ -1,5 +1,6 @@
 """The guard rows of one call.  docs/reference/branch-identity.md specifies the steps; client/guard/ has them in C."""
 
+import contextlib
 import re
 import secrets
 from typing import NamedTuple
@@ -53,10 +54,15 @@ KEY = re.compile(r"(?:PRIMARY|UNIQUE) KEY [^(\n]*\((.*)")
 # A column that differs between repetitions, as partitioning by time demands, makes a key useless.
 VARYING = re.compile(r"^\W+(\w+).* (?:auto_increment|default (?:cur|\w*\())", re.MULTILINE)
 NO_KEY = "the table {} lacks its primary key (xid, branch), as after a copy or partitioning by time: add it"
+NO_TRANSACTIONS = "the table {} has an engine without transactions: convert it to InnoDB"
 ENGINE_WITHOUT_TRANSACTIONS = re.compile(r"\n\) ENGINE=(?:MyISAM|MRG_|Aria|MEMORY|BLACKHOLE)")
 ER_TABLE_ACCESS_DENIED = 1142
 
 checked_tables: set[tuple[object, object, str]] = set()  # with their databases
+
+
+def identify_table(database: Database, table: str) -> tuple[object, object, str]:
+    return database.KINDS, database.get_name(), table
 
 
 async def read_definition(database: Database, table: str) -> str:
@@ -75,19 +81,30 @@ def has_key(definition: str) -> bool:
     return any("xid" in key and key.isdisjoint(VARYING.findall(definition.lower())) for key in keys)
 
 
-async def check_table(database: Database, table: str) -> None:
-    if not database.KINDS or (known := (database.KINDS, database.get_name(), table)) in checked_tables:
-        return
+async def check_table(database: Database, table: str) -> bool:
+    """False if a view or missing privileges hide its definition."""
+    if not database.KINDS or (known := identify_table(database, table)) in checked_tables:
+        return True
     if isinstance(database, PostgreSql):
         sql = "select 1 from pg_catalog.pg_class where oid = to_regclass(cast(? as text)) and relpersistence = 'u'"
         if await database.execute(sql, table):
             warn_once(UNLOGGED.format(table))
     elif definition := await read_definition(database, table):
+        if "\n) ENGINE=" not in definition:  # MySQL's mode ANSI hides it, and cannot be changed for one statement
+            await database.execute("set @assent_mode = @@sql_mode, sql_mode = ''")
+            try:
+                definition = await read_definition(database, table)
+            finally:
+                if not database.is_closed():
+                    await database.execute("set sql_mode = @assent_mode")
         if ENGINE_WITHOUT_TRANSACTIONS.search(definition):  # a failed call would keep its row
-            raise Error("CORRUPT", f"the table {table} has an engine without transactions: convert it to InnoDB")
+            raise Error("CORRUPT", NO_TRANSACTIONS.format(table))
         if not has_key(definition):  # the upsert would always insert, so each repetition would be the first call
             raise Error("CORRUPT", NO_KEY.format(table))
+    else:
+        return False
     checked_tables.add(known)
+    return True
 
 
 async def read_identity(database: Database, table: str) -> str | None:
@@ -125,6 +142,7 @@ class Rows:
         self._key = make_scoped_key(call) if self._has_scope else call.xid
         self.stored_token = 0  # that `enter()` has found
         self._is_shared = False  # the state is in the plain row, the token in the scoped row
+        self._needs_probe = False  # the table's definition is hidden
 
     async def mark_unfinished(self) -> None:
         """Record that the branch's last work may be incomplete."""
@@ -135,7 +153,7 @@ class Rows:
 
     async def enter(self) -> str:
         """Lock and update the rows.  Return the verdict, or for a query COMMITTED or ABORTED."""
-        await check_table(self._database, self._table)
+        self._needs_probe = not await check_table(self._database, self._table)
         if self._first == UNBOUND and not self._has_scope and await self._replace_state(self._key, TRIED, -CONFIRMED):
             return "RUN"
         row = await self._lock_branch()
@@ -273,6 +291,8 @@ class Rows:
         sql = self._database.UPSERT.format(table=self._table)
         found = await self._database.execute(sql, key, self._call.branch, *row)
         if found is None and self._database.row_count == 1:  # to read a new row that begins a page would lock a gap
+            if self._needs_probe:
+                await self._probe_table(key, row)
             return None
         if found is None and isinstance(self._database, PostgreSql):
             raise Error("CORRUPT", DIVERTED.format(self._table))
@@ -280,6 +300,21 @@ class Rows:
         assert found is not None
         state, token, calls = found[:3]
         return Row(state, token) if calls != 1 else None
+
+    async def _probe_table(self, key: str, row: Row) -> None:
+        """A repetition must meet the row that has just been inserted, and a rollback must undo that repetition."""
+        database, table, branch = self._database, self._table, self._call.branch
+        await database.execute("savepoint assent_probe")
+        await database.execute(database.UPSERT.format(table=table), key, branch, *row)
+        if database.row_count == 1:
+            raise Error("CORRUPT", NO_KEY.format(table))
+        await database.execute("rollback to savepoint assent_probe")
+        if (found := await self._select(key)) is None or found[2] != 1:
+            with contextlib.suppress(Exception):  # the account may lack the privilege
+                await database.execute(f"delete from {table} where xid = ? and branch = ?", key, branch)
+            raise Error("CORRUPT", NO_TRANSACTIONS.format(table))
+        self._needs_probe = False
+        checked_tables.add(identify_table(database, table))
 
     async def _select(self, key: str) -> tuple[int, ...] | None:
         columns = f"state, token, calls{self._database.DURABLE}"
