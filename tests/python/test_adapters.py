@@ -227,17 +227,22 @@ def test_no_response_starts_while_a_block_is_open(assent_node, assent_client, re
             assert bool(server.run("select 1 from account where id = %s", [prefix + way])) == (status == 200)
 
 
-@pytest.mark.parametrize("framework", ["django", "flask"])
+@pytest.mark.filterwarnings("ignore:StreamingHttpResponse must consume")
+@pytest.mark.parametrize("framework", ["django", "django-async", "flask"])
 @pytest.mark.parametrize("word, report", [("FAILURE", "logged"), ("SUCCESS", "")])
 def test_a_streamed_refusal_after_the_commit_is_reported(sqlite, monkeypatch, caplog, framework, word, report):
     def serve(request):
         with guard.enter(sqlite.connect, request) as call:
             call.connection.execute("insert into account values ('a', 0)")
-        return (part for part in parts)
+        return stream() if framework == "django-async" else (part for part in parts)
+
+    async def stream():
+        for part in parts:
+            yield part
 
     guard, request = assent.Guard(key=None, strict=True), make_request("action", "order", "5")
     parts = ['{"result":', f'"{word}"}}']
-    if framework == "django":
+    if framework != "flask":
         view = assent.django.participant(lambda request: django.http.StreamingHttpResponse(serve(request)))
         monkeypatch.setattr(django.conf.settings, "ROOT_URLCONF", (django.urls.path("", view),), raising=False)
         client = django.test.Client()
@@ -246,7 +251,7 @@ def test_a_streamed_refusal_after_the_commit_is_reported(sqlite, monkeypatch, ca
         client = app.test_client()
     with stacks.expect_report(report, "then responded with an error", caplog):
         response = client.post("/", headers=request.headers)
-        assert (response.getvalue() if framework == "django" else response.data) == "".join(parts).encode()
+        assert (response.data if framework == "flask" else b"".join(response)) == "".join(parts).encode()
     with pytest.raises(assent.Error, match="CORRUPT") if report else contextlib.nullcontext():
         with guard.enter(sqlite.connect, request):
             pass

@@ -17,7 +17,7 @@ import functools
 import inspect
 import json
 import sys
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator
 from types import CodeType
 from typing import Any, Literal, NamedTuple
 
@@ -97,6 +97,16 @@ class FinalResponse:
         for part in parts:
             body += part[: WATCHED_BYTES_MAX - len(body)]
             yield part
+        self._check_stream(status, body)
+
+    async def watch_async_stream(self, status: int, parts: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
+        body = bytearray()
+        async for part in parts:
+            body += part[: WATCHED_BYTES_MAX - len(body)]
+            yield part
+        self._check_stream(status, body)
+
+    def _check_stream(self, status: int, body: bytearray) -> None:
         for report in self.committed if classify_response(status, bytes(body)) == "FAILURE" else ():
             report()
 

@@ -87,8 +87,9 @@ def _check_response(request: HttpRequest, response: Any) -> Any:
     if (final := request.META.get(FinalResponse.KEY)) and final.must_fail(*_describe_response(response)):
         response.status_code = 500
         response[REFUSAL_HEADER] = final.REFUSAL
-    if final and response.streaming and not response.is_async:
-        response.streaming_content = final.watch_stream(response.status_code, response.streaming_content)
+    if final and response.streaming:
+        watch = final.watch_async_stream if response.is_async else final.watch_stream
+        response.streaming_content = watch(response.status_code, response.streaming_content)
     if "HTTP_ASSENT_TRANSACTION" in request.META:  # close() sends the signal request_finished
         response.close = _watch_surroundings(request)(response.close)
     elif scope := get_handler_scope():
