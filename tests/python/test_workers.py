@@ -5,6 +5,8 @@ import contextlib
 import contextvars
 import dataclasses
 import gc
+import multiprocessing.pool
+import operator
 import queue
 import threading
 
@@ -165,3 +167,25 @@ def test_a_failed_job_of_a_compensation_is_reported_unless_its_error_is_read(sql
     with stacks.expect_report(report, "nothing has read its KeyError", caplog):
         run(trial.finish("cancel"))
         gc.collect()
+
+
+@for_kinds(["fastapi-psycopg-postgresql"])
+@pytest.mark.parametrize("create", [multiprocessing.pool.ThreadPool, multiprocessing.get_context("fork").Pool])
+def test_a_failed_job_in_a_pool_of_multiprocessing_is_reported_unless_its_error_is_read(sqlite, caplog, create):
+    def refund(_):
+        with contextlib.suppress(TypeError):
+            submit()
+
+    step, job = assent.Steps(sqlite.connect).saga_step(compensate=refund, name="pay")(lambda _: None), operator.neg
+    for submit, report in [
+            (lambda: pool.apply_async(job, ["a"]), "logged"), (lambda: pool.apply_async(job, [1]), ""),
+            (lambda: pool.map_async(job, [1, "a"]), "logged"), (lambda: pool.imap(job, [1, "a"]), "logged"),
+            (lambda: pool.imap_unordered(job, [1, "a"], 2), "logged"), (lambda: pool.imap(job, [1]), ""),
+            (lambda: pool.apply(job, ["a"]), ""), (lambda: list(pool.imap(job, "ab")), ""),
+            (lambda: pool.apply_async(job, ["a"], error_callback=id), ""),
+            (lambda: (result := pool.apply_async(job, ["a"])).wait(90) or result.successful(), "")]:
+        run((trial := Trial()).run(step))
+        with stacks.expect_report(report, "nothing has read its TypeError", caplog), create(1) as pool:
+            run(trial.finish("cancel"))
+            pool.close()
+            pool.join()

@@ -7,6 +7,7 @@ Python has no hook for these events: a thread knows nothing of its creator, and 
 import concurrent.futures
 import contextlib
 import functools
+import inspect
 import multiprocessing.pool
 import threading
 from collections.abc import Callable
@@ -18,7 +19,7 @@ from ._scope import REMEDY, Block, Scope, Spawned, current, enter_scope, install
 
 UNREAD = (
     "a job that a block or callback has given to a pool has failed, and nothing has read its {}, so that work counts "
-    "as done: call the future's result() in the block, or submit the job in assent.outside()"
+    "as done: call result() or get() in the block, or submit the job in assent.outside()"
 )
 
 
@@ -77,9 +78,37 @@ class WatchedFuture(concurrent.futures.Future[Any]):
             warn_once(UNREAD.format(type(error).__name__))
 
 
+def read_result(read: Callable[..., Any], result: Any, /, *args: Any, **options: Any) -> Any:
+    """An iterator may still have a failure after the values that it has returned."""
+    origin, result.origin = result.origin, None
+    value = read(result, *args, **options)
+    result.origin = origin if hasattr(result, "_items") else None
+    return value
+
+
+def report_unread_result(result: Any) -> None:
+    if result.origin is not None and not result.origin.has_failed and not getattr(result, "_error_callback", None):
+        outcomes = getattr(result, "_items", [(getattr(result, "_success", True), getattr(result, "_value", None))])
+        if (error := next((value for is_success, value in outcomes if not is_success), None)) is not None:
+            warn_once(UNREAD.format(type(error).__name__))
+
+
+@functools.cache
+def derive_watched_result(base: type) -> type:
+    """The same for the results and iterators of `multiprocessing`."""
+    kind = type(base.__name__, (base,), {"origin": None, "__del__": report_unread_result})
+    for name in {"get", "successful", "next", "__next__"}.intersection(dir(base)):
+        replace_method(kind, name, read_result)
+    return kind
+
+
 def watch_future(future: Any, origin: Block | None) -> Any:
-    if type(future) is concurrent.futures.Future:
-        future.__class__, vars(future)["origin"] = WatchedFuture, origin
+    # With chunks, imap() returns a generator expression over its iterator.
+    inner: Any = inspect.getgeneratorlocals(future).get(".0") if inspect.isgenerator(future) else future
+    if type(inner) is concurrent.futures.Future:
+        inner.__class__, vars(inner)["origin"] = WatchedFuture, origin
+    elif (kind := inner.__class__).__module__ == "multiprocessing.pool":
+        inner.__class__, vars(inner)["origin"] = derive_watched_result(kind), origin
     return future
 
 
