@@ -125,6 +125,35 @@ def test_a_callback_that_reads_a_thread_local_is_logged(sqlite, caplog, kind, va
         run(Trial().run(assent.Steps(engine).saga_step(compensate=change)(change)))
 
 
+PACKAGE = """
+import contextvars, threading
+local, variable = threading.local(), contextvars.ContextVar("request")
+def set_request(value, is_local): setattr(local, "request", value) if is_local else variable.set(value)
+def find_request(): return getattr(local, "request", None) or variable.get(None)
+def get_user(): return [find_request][0]()
+"""
+
+
+@pytest.mark.parametrize("is_local", [True, False])
+@pytest.mark.parametrize("value, sets, report", [
+    (django.http.HttpRequest(), False, "logged"), (django.http.HttpRequest(), True, ""), ("a trace", False, "")])
+def test_a_callback_that_reads_the_request_through_a_package_is_logged(sqlite, caplog, is_local, value, sets, report):
+    def read(_):
+        package.get_user()
+
+    def set_and_read(_):
+        package.set_request(value, is_local)
+        package.get_user()
+
+    def call():
+        package.set_request(value, is_local)
+        run(Trial().run(assent.Steps(sqlite.connect).saga_step(compensate=set_and_read if sets else read)(read)))
+
+    exec(compile(PACKAGE, "site-packages/current.py", "exec"), vars(package := types.ModuleType("current")))
+    with stacks.expect_report(report, "uses the module current", caplog):
+        contextvars.copy_context().run(call)
+
+
 @pytest.mark.parametrize("way, report", [
     ("loop", "reads zone,"), ("method", "reads self.zone,"), ("global", "reads FARE,"), ("counter", ""), ("late", "")])
 def test_a_callback_that_reads_a_changing_value_is_logged(sqlite, caplog, monkeypatch, way, report):

@@ -16,7 +16,7 @@ import typing
 from collections.abc import Callable, Collection, Container, Mapping, Sequence
 from decimal import Decimal
 from operator import ne
-from typing import Any
+from typing import Any, NamedTuple
 
 from . import _values
 from ._call_sites import is_application_code
@@ -64,28 +64,58 @@ def is_thread_local(value: object) -> bool:
     return issubclass(type(value), threading.local) or type(value).__module__ == "asgiref.local"
 
 
-def has_plain_member(local: Any, names: Sequence[str]) -> bool:
-    """As opposed to a connection."""
-    own = vars(local) if isinstance(local, threading.local) else {name: getattr(local, name, ()) for name in names}
-    return any(isinstance(one, _values.PLAIN) or REQUEST_CLASSES & {*list_classes(one)} for one in own.values())
+def list_names(code: types.CodeType) -> list[str]:
+    return [name for name in code.co_names + code.co_consts if isinstance(name, str)]
 
 
-def find_context(function: object) -> list[tuple[Any, Sequence[str]]]:
-    """The context variables and thread-local objects that it reads, itself or through the application's functions.
+def is_request(value: object) -> bool:
+    return not REQUEST_CLASSES.isdisjoint(list_classes(value))
 
-    Each comes with the names that the reading function uses.
-    """
-    found: list[tuple[Any, Sequence[str]]] = []
-    functions = [function] if isinstance(function, types.FunctionType) else []
+
+class ContextUse(NamedTuple):
+    variable: Any  # a context variable or a thread-local object
+    names: Sequence[str]  # that the reading function uses
+    module: str = ""  # of an installed package, if the variable belongs to that
+
+    def list_values(self) -> list[Any]:
+        if isinstance(self.variable, threading.local):
+            return list(vars(self.variable).values())
+        if is_thread_local(self.variable):
+            return [getattr(self.variable, name, ()) for name in self.names]
+        return [self.variable.get(None)]
+
+
+def find_package_context(functions: Collection[types.FunctionType]) -> list[ContextUse]:
+    """That of their modules, since a package may reach it by a signal.  One that sets a value needs no earlier one."""
+    modules: dict[str, list[types.FunctionType]] = {}
+    for function in functions:
+        modules.setdefault(str(function.__globals__.get("__name__")), []).append(function)
+    return [
+        ContextUse(variable, [name for one in own for name in list_names(one.__code__)], module)
+        for module, own in modules.items()
+        if not any(name.startswith("set") for one in own for name in (one.__name__, *one.__code__.co_names))
+        for variable in list(own[0].__globals__.values())
+        if type(variable) is contextvars.ContextVar or is_thread_local(variable)
+    ]
+
+
+def find_context(function: object) -> list[ContextUse]:
+    """What it reads, itself or through the application's functions, and what the packages that those call may read."""
+    found: list[ContextUse] = []
+    functions, installed = [function] if isinstance(function, types.FunctionType) else [], set[types.FunctionType]()
     for each in functions:  # which grows
         code = each.__code__
         for value in list_references(each):
             if (type(value) is contextvars.ContextVar and "set" not in code.co_names) or is_thread_local(value):
-                found.append((value, [name for name in code.co_names + code.co_consts if isinstance(name, str)]))
+                found.append(ContextUse(value, list_names(code)))
             elif issubclass(type(value), types.FunctionType) and value not in functions:
-                is_own = value.__globals__ is each.__globals__ or is_application_code(value.__code__)
-                functions += [value] if is_own and not str(value.__module__).startswith(f"{__package__}.") else []
-    return found
+                if str(value.__module__).startswith(f"{__package__}."):
+                    continue
+                if value.__globals__ is each.__globals__ or is_application_code(value.__code__):
+                    functions.append(value)
+                elif isinstance(inner := inspect.unwrap(value), types.FunctionType):
+                    installed.update([] if is_application_code(inner.__code__) else [inner])
+    return found + find_package_context(installed)
 
 
 class Function:
@@ -265,9 +295,18 @@ class Declaration:
 
     def check_context(self, listed: Container[str]) -> None:
         """A callback runs without its caller's context, except for the variables that are `listed`."""
-        for reader, variable, names in self._context_readers:
-            if is_thread_local(variable):
-                if has_plain_member(variable, names):
+        for reader, use in self._context_readers:
+            variable = use.variable
+            if use.module:  # other values, such as a trace or a language, are harmless
+                if any(map(is_request, use.list_values())) and (
+                    is_thread_local(variable) or variable.name not in listed
+                ):
+                    warn_once(
+                        f"{reader} uses the module {use.module}, which holds the current request, user or tenant, but "
+                        f"may run without the request of the step {self.name}: pass the value as an argument"
+                    )
+            elif is_thread_local(variable):
+                if any(isinstance(one, _values.PLAIN) or is_request(one) for one in use.list_values()):  # no connection
                     warn_once(
                         f"{reader} reads a threading.local or asgiref's Local, but may run in another thread than the "
                         f"step {self.name}: pass the value as an argument"
@@ -279,11 +318,11 @@ class Declaration:
                 )
 
     @functools.cached_property
-    def _context_readers(self) -> list[tuple[str, Any, Sequence[str]]]:
+    def _context_readers(self) -> list[tuple[str, ContextUse]]:
         """The listeners of a callback's session may choose its tenant."""
         readers = [(callback.name, callback._inner) for callback in self.callbacks.values()]
         readers += [("a listener of a callback's session", one) for one in list_session_listeners(self.database)]
-        return [(name, *found) for name, function in readers for found in find_context(function)]
+        return [(name, found) for name, function in readers for found in find_context(function)]
 
     def runs_callback(self, verdict: str) -> bool:
         return verdict == "RUN" or (verdict == "EMPTY" and self.always_compensates)
