@@ -316,3 +316,32 @@ def test_the_values_of_the_setting(client):
                    lambda: assent.fastapi.JoinMiddleware(None, engines={}, client=client, key=KEY, strict="every")):
         with pytest.raises(ValueError, match='False, True or "all"'):
             create()
+
+
+ORDER, SENT = None, 0
+
+
+@for_services("django-asgi")
+@pytest.mark.parametrize("first, later, report", [(1, 2, "logged"), (1, 1, ""), (None, 2, "")])
+def test_a_hook_that_reads_a_global_variable_that_has_changed(caller, service, no_atomic_requests, caplog, first, later, report):
+    def send():
+        global SENT
+        SENT += 1
+        seen.append(ORDER)
+
+    def order(_):
+        global ORDER
+        with transaction.atomic("joined"):
+            ORDER = first
+            run_local(service, UPDATE.format(caller.account))
+            transaction.on_commit(send, "joined")
+            transaction.on_commit(functools.partial(send), "joined")
+
+    global ORDER
+    service.then, seen = order, []
+    with expect_report(report, "reads the global variable", caplog):
+        with caller.client.transaction(wait=90):
+            caller.http.post("/hook")
+            ORDER = later
+        until(lambda: seen == [later] * 2, "the hooks have run")
+    assert "SENT" not in caplog.text

@@ -34,6 +34,10 @@ CHANGED = (
     "a value that an on_commit() hook uses has changed since its atomic() ended, and in a joined request the hook runs "
     "only after the caller's commit: bind a copy with functools.partial()"
 )
+CHANGED_GLOBAL = (
+    "an on_commit() hook of a joined request reads the global variable {}, which has changed while it waited for the "
+    "caller's commit: bind a copy with functools.partial(), or read it through a function if it is meant to be current"
+)
 
 
 class DjangoLocal(Local):
@@ -132,11 +136,14 @@ class DjangoLocal(Local):
 
     def take_hooks(self) -> Callable[[], None] | None:
         hooks, self.handle.run_on_commit = self.handle.run_on_commit, []
-        if self._usage.has_changed_hook() and (scope := current.get()) is not None and scope.tables is not None:
-            scope.tables.report(CHANGED, may_refuse=False)
+        tables = None if (scope := current.get()) is None else scope.tables
+        if tables is not None and self._usage.has_changed_hook():
+            tables.report(CHANGED, may_refuse=False)
 
         def run_hooks() -> None:
             for _, hook, is_robust in hooks:
+                for name in self._usage.list_changed_globals(hook) if tables and tables.policy != "allow" else ():
+                    warn_once(CHANGED_GLOBAL.format(name))
                 try:
                     hook()
                 except Exception:

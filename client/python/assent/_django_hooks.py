@@ -6,6 +6,7 @@
 import contextlib
 import datetime
 import decimal
+import dis
 import functools
 import itertools
 import os
@@ -27,6 +28,7 @@ from django.http.response import HttpResponseBase
 
 from . import _methods
 from ._blocking import is_blocking, run
+from ._call_sites import find_code, is_application_code
 from ._enclosing import Enclosing
 from ._error_responses import current_outcome
 from ._errors import Error
@@ -84,6 +86,22 @@ def read_values(value: Any, depth: int = VALUE_DEPTH) -> object:
     return value, {name: read_values(one, depth - 1) for name, one in parts.items()}  # the first keeps its id in use
 
 
+@functools.lru_cache(maxsize=1000)
+def list_read_globals(code: types.CodeType) -> frozenset[str]:
+    """Not those to which it assigns, such as a counter."""
+    used = {(one.opname, one.argval) for one in dis.get_instructions(code) if one.opname.endswith("_GLOBAL")}
+    return frozenset(name for _, name in used if ("STORE_GLOBAL", name) not in used)
+
+
+def read_globals(hook: Any) -> dict[str, object]:
+    """Those of the hook's own code.  None stands for an object that is created at its first use."""
+    function = hook.func if type(hook) is functools.partial else hook
+    if (code := find_code(function)) is None or not is_application_code(code):
+        return {}
+    values = ((name, function.__globals__.get(name)) for name in list_read_globals(code))
+    return {name: value for name, value in values if value is not None}
+
+
 def has_changed(before: object, now: object) -> bool:
     """What is new, such as a deferred field that has been loaded, does not count."""
     if isinstance(before, tuple) and isinstance(now, tuple):
@@ -108,12 +126,23 @@ class Usage:
 
     def __init__(self) -> None:
         self._hooks: dict[int, tuple[object, object]] = {}  # by the id of a hook, which this keeps alive: its values
+        self._globals: dict[int, dict[str, object]] = {}  # by the same
 
     def note_hooks(self, wrapper: Any) -> None:
         """Without the joined request, the new ones would run now."""
         for _, hook, _ in wrapper.run_on_commit if self.is_between_transactions(wrapper) else ():
             if id(hook) not in self._hooks:
                 self._hooks[id(hook)] = hook, read_values(hook)
+                self._globals[id(hook)] = read_globals(hook)
+
+    def list_changed_globals(self, hook: object) -> list[str]:
+        """Call it just before the hook, because a later request may assign to them."""
+        now, changed = read_globals(hook), []
+        for name, before in self._globals.get(id(hook), {}).items():
+            value = now.get(name)
+            if before is not value and not ({type(before), type(value)} <= PLAIN_TYPES and before == value):
+                changed.append(name)
+        return sorted(changed)
 
     def has_changed_hook(self) -> bool:
         return any(has_changed(values, read_values(hook)) for hook, values in self._hooks.values())
