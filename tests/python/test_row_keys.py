@@ -1,7 +1,10 @@
 """A statement that locks a row by its key and finds it has missed no write of another request."""
 import contextlib
 import secrets
+import types
 
+import django.db
+import django.forms
 import pytest
 import sqlalchemy
 import test_strict_all
@@ -30,7 +33,7 @@ def hide_indirect_objects(monkeypatch):
 
 
 @for_services(*KINDS)
-def test_two_requests_may_lock_and_change_different_rows(caller, service, settings, caplog):
+def test_two_requests_may_lock_and_change_different_rows(caller, service, settings, monkeypatch, caplog):
     async def credit(alias):
         if service.engine is None:
             account = DjangoAccount.objects.using(alias).select_for_update().get(id=name)
@@ -43,6 +46,7 @@ def test_two_requests_may_lock_and_change_different_rows(caller, service, settin
     service.server.run("insert into account values (%s, 100)", [other := secrets.token_hex(8)])
     service.then = credit if "async" in service.kind else lambda alias: run(credit(alias))
     settings.strict = "all"
+    monkeypatch.setattr(_unseen_writes, "name_site", None)  # it is slow, and only a report needs it
     with expect_report("", "do both in one request", caplog), caller.client.transaction(wait=90):
         for name in caller.account, other:
             assert caller.http.post("/hook").status_code == 200
@@ -62,6 +66,25 @@ def test_any_other_statement_may_miss_a_row(caller, service, caplog):
             for sql in f"insert into account values ('{new}', 100)", statement.format(new):
                 run_locally(service, [sql])
                 assert caller.http.post("/hook").status_code == 200
+
+
+@for_services("django-wsgi", "django-asgi")
+@pytest.mark.parametrize("way, report", [("new", ""), ("deleted", "logged"), ("no key", "logged"), ("query", "logged")])
+def test_a_forms_check_of_a_unique_field_leaves_a_conflict_to_the_key(caller, service, monkeypatch, caplog, way, report):
+    def add(_):
+        form = django.forms.modelform_factory(DjangoAccount, fields="__all__")({"id": name, "balance": 7})
+        if not DjangoAccount.objects.filter(id=name).exists() if way == "query" else form.is_valid():
+            DjangoAccount.objects.create(id=name, balance=7)
+
+    monkeypatch.setattr(django.db.router, "routers", [types.SimpleNamespace(
+        db_for_read=lambda *_, **__: "joined", db_for_write=lambda *_, **__: "joined")])
+    monkeypatch.setattr(_unseen_writes, "unique_keys", {(service.server.name, "account"): []} if way == "no key" else {})
+    name = caller.account if way == "deleted" else secrets.token_hex(8)
+    run_locally(service, [f"delete from account where id = '{caller.account}'"])
+    with expect_report(report, UNSEEN, caplog), caller.client.transaction(wait=90):
+        caller.http.post("/hook")
+        service.then = add
+        caller.http.post("/hook")
 
 
 @for_services("fastapi-psycopg", "django-asgi")

@@ -207,6 +207,8 @@ class Local:
     def note_failure(self, sql: str) -> None:
         """A framework is handling the error of `sql`.  SQLAlchemy does so in a greenlet, which can await a driver."""
         self.note_row_count(sql, None)
+        if self.usage is not None:
+            self.usage.note_rows(-1)
         if (error := sys.exception()) is not None and error.args[:1] in ABORTING_ERRORS:
             wait = sys.modules["sqlalchemy"].util.await_only if self.database.is_async else run
             wait(self.database.note_error(error))

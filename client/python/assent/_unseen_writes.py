@@ -15,7 +15,7 @@ import zlib
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Literal, get_args
 
-from ._call_sites import name_site
+from ._call_sites import name_site, walk_frames
 from ._commit_order import LOCK, Locks
 from ._database import Database
 from ._foreign import query, read_error_code
@@ -84,6 +84,8 @@ RECHECK_SECONDS = 1
 RECHECK_FACTOR = 100  # it also waits this many times its own duration
 # Their listeners choose no tenant.
 LIBRARIES = "assent", "sqlalchemy", "django", "opentelemetry", "ddtrace", "sentry_sdk"
+# The modules and functions in which Django looks for a row with the value of a unique field.
+UNIQUE_CHECKS = ("django.db.models.base", "_perform_unique_checks"), ("django.db.models.constraints", "validate")
 UNSEEN = (
     "a statement{} uses {}, which another request or branch of the same transaction has changed, and does not see that "
     "change: do both in one request, or both in steps"
@@ -371,7 +373,7 @@ class TableUsage:
         self._tables, self._has_snapshot = tables, has_snapshot
         self._reads: collections.deque[str] = collections.deque(maxlen=READS_MAX)  # without a lock
         self._stale: dict[str, bool] = {}  # the tables that a step has changed, with whether they were read before
-        self._expected_miss = ""  # the warning for the running statement, unless it finds its row
+        self._expected: tuple[str, int] | None = None  # the running statement's table, and its harmless number of rows
 
     def _has_read(self, table: str) -> bool:
         return any(table in text and table in WORD.findall(text) for text in self._reads.copy())
@@ -399,21 +401,36 @@ class TableUsage:
                 with contextlib.suppress(database.connection.DatabaseError):
                     self._is_contended[table] = await database.execute("xa recover") is not None
 
+    def _find_keyed_row(self, text: str) -> tuple[str, set[str], int] | None:
+        """The changed table, the compared columns, and the number of rows that is harmless if those are a key.
+
+        If another request had changed the row that a statement locks, that would have waited.  If it had inserted the
+        value that a form has found to be free, the form's write would wait.
+        """
+        is_query = text.startswith("select") and not LOCKING_READ.search(text)
+        row = read_locked_row(f"{text.partition(' and not (')[0]} for update" if is_query else text)
+        if row is None or hash_table(self.names[0], row[0]) not in self._tables._unseen:
+            return None
+        functions = ((frame.f_globals.get("__name__"), frame.f_code.co_name) for frame in walk_frames())
+        return (*row, int(not is_query)) if not is_query or any(one in UNIQUE_CHECKS for one in functions) else None
+
     async def inspect_keys(self, local: "Local", sql: str) -> None:
         """Once for each table, before a statement that would otherwise be reported."""
         tables, resource = self._tables, self.names[0]
-        if tables._unseen and tables.policy != "allow" and (row := read_locked_row(strip_values(sql).lower().lstrip())):
-            table, keys = row[0], collections.defaultdict[object, set[str]](set)
-            if (resource, table) not in unique_keys and hash_table(resource, table) in tables._unseen:
-                for schema, constraint, column in await read_catalog(local, KEYS.format(table), ""):
-                    keys[schema, constraint].add(column)
-                unique_keys[resource, table] = list(keys.values())
+        if not tables._unseen or tables.policy == "allow":
+            return
+        if (row := self._find_keyed_row(strip_values(sql).lower().lstrip())) and (resource, row[0]) not in unique_keys:
+            keys = collections.defaultdict[object, set[str]](set)
+            for schema, constraint, column in await read_catalog(local, KEYS.format(row[0]), ""):
+                keys[schema, constraint].add(column)
+            unique_keys[resource, row[0]] = list(keys.values())
 
-    def note_rows(self, count: int = -1) -> None:
-        """After a statement.  If another request had changed the row that it has locked, it would have waited."""
-        miss, self._expected_miss = self._expected_miss, ""
-        if miss and count != 1:
-            self._tables.report(miss)
+    def note_rows(self, count: int | None = None) -> None:
+        """After a statement.  None: the framework has not seen its end, and its line is no longer running."""
+        expected, self._expected = self._expected, None
+        if expected is not None and count != expected[1]:
+            site = "" if count is None else name_site()
+            self._tables.report(UNSEEN.format(site, f"the table {expected[0]} at {self.names[0]}"))
 
     def observe(self, sql: str) -> None:
         """The application is about to run `sql`."""
@@ -449,7 +466,7 @@ class TableUsage:
         overwritten = target[1] if target is not None and self._reads and self._has_read(target[1]) else None
         if overwritten and is_request and self._record_race(overwritten, OVERWRITE):
             tables.report(OVERWRITE.format(name_site(), overwritten, resource))
-        if tables._unseen or self._stale:
+        if (tables._unseen or self._stale) and tables.policy != "allow":
             self._check(INSERT.sub(" ", text), target and target[1])
         if is_request and "lock" in text and UNLOCK.search(text):
             tables.report(UNLOCKED)
@@ -492,9 +509,9 @@ class TableUsage:
     def _check(self, text: str, overwritten: str | None) -> None:
         """`overwritten` is the table of an update that does not add to the old value."""
         resource, unseen, words = self.names[0], self._tables._unseen, sorted(set(WORD.findall(text)))
-        changed, row = [word for word in words if hash_table(resource, word) in unseen], read_locked_row(text)
+        changed, row = [word for word in words if hash_table(resource, word) in unseen], self._find_keyed_row(text)
         if row and changed == [row[0]] and any(key <= row[1] for key in unique_keys.get((resource, row[0]), ())):
-            self._expected_miss = UNSEEN.format(name_site(), f"the table {changed.pop()} at {resource}")
+            self._expected = changed.pop(), row[2]
             self._tables._block.final_checks[self] = self.note_rows
         if changed:
             self._tables.report(UNSEEN.format(name_site(), f"the table {changed[0]} at {resource}"))
@@ -502,13 +519,13 @@ class TableUsage:
             self._tables.report(UNSEEN.format(name_site(), f"the database {resource}"))
         elif has_writes(unseen, resource) and is_indirect.get(resource, hash_table(resource, ANY) in unseen):
             self._tables.report(INDIRECT.format(resource), may_refuse=False)
-        if "pg_try_advisory" in text and has_writes(unseen, resource) and self._tables.policy != "allow":
+        if "pg_try_advisory" in text and has_writes(unseen, resource):
             warn_once(TRIED_LOCK + DECLARATION)
         is_snapshot_read = self._has_snapshot and text.startswith(("select", "with")) and not LOCKING_READ.search(text)
         for table, was_read in self._stale.copy().items():
             if (is_snapshot_read and table in words) or (was_read and table == overwritten):
                 self._tables.report(STALE.format(table, resource))
-            elif self._tables.policy != "allow" and any(  # the view may show that table
+            elif any(  # the view may show that table
                 (is_snapshot_read and view in words) or (table == overwritten and self._has_read(view))
                 for view in views.get(self.names[-1], (0, ()))[1]
             ):
