@@ -35,7 +35,7 @@ import assent
 import assent.fastapi
 import assent.httpx
 import assent.requests
-from assent import _joined, _lock_waits, _propagation
+from assent import _blocking, _joined, _local, _lock_waits, _propagation
 from assent._scope import warn_once
 
 KEY = "k" * 32
@@ -670,3 +670,35 @@ def test_a_request_that_stops_the_holder_of_its_lock_fails_with_the_cause(caller
         ended.set()
         first.result()
     assert caller.read_balances() == (100, 125)
+
+
+@for_services("fastapi-asyncpg")
+def test_the_cause_of_a_deadlock_reaches_a_caller_that_raises_the_status(caller, caplog):
+    with pytest.raises(httpx.HTTPStatusError, match="deadlock: the request waits") as raised, caller.debit():
+        caller.credit()
+        caller.credit().raise_for_status()
+    assert raised.value.response.text.startswith("deadlock")
+    caller.check_rollback()
+    assert not [record for record in caplog.records if record.name.startswith("sqlalchemy")]
+
+
+def test_a_second_connection_is_closed_although_its_task_is_cancelled(postgresql, caplog):
+    def use(connection):
+        connection.cursor().execute("select 1")
+        used.append(connection.driver_connection)
+        task.cancel()
+
+    async def test():
+        nonlocal task
+        async with stacks.Connection("asyncpg", postgresql).create_engine().connect() as connection:
+            _blocking.is_blocking.set(False)
+            local = await _local.open_local(connection)
+            await asyncio.wait([task := asyncio.create_task(local.run_aside(use))])
+            await asyncio.wait_for(asyncio.gather(*asyncio.all_tasks() - {asyncio.current_task()}), 90)
+            assert used[0].is_closed()
+            await local.release()
+            await connection.invalidate()
+
+    task, used = None, []
+    asyncio.run(test())
+    assert task.cancelled() and not [record for record in caplog.records if record.levelname == "ERROR"]

@@ -292,7 +292,8 @@ class JoinMiddleware:
                 await self._run(joined.roll_back(error))
                 scope.get(FinalResponse.KEY, FinalResponse()).uncommitted[joined] = True
                 if joined.headers and isinstance(error, Exception):  # the framework's response would not have them
-                    await PlainTextResponse("Internal Server Error", 500)(scope, receive, respond)
+                    text = joined.headers.get(REFUSAL_HEADER, "Internal Server Error")
+                    await PlainTextResponse(text, 500)(scope, receive, respond)
                 raise
         except Refused as refusal:
             if not joined.headers:  # the handler's own

@@ -4,6 +4,7 @@ The driver's transaction begins and ends below SQLAlchemy, whose own commit or r
 it.  For asyncio, the synchronous objects are used in a greenlet, as SQLAlchemy's `run_sync()` does.
 """
 
+import asyncio
 import contextlib
 import weakref
 from collections.abc import Callable, Iterator
@@ -178,7 +179,8 @@ class ConnectionLocal(Local):
             finally:
                 pool.dispose()
 
-        await self._call(connect_and_call)
+        work = self._call(connect_and_call)
+        await (asyncio.shield(work) if self.database.is_async else work)  # the pool would log an interrupted close
 
     async def commit(self) -> None:
         await super().commit()

@@ -467,6 +467,9 @@ class BaseTransaction:
             await self._release()
         has_open_steps = wait > 0 and isinstance(cause, Exception) and self._owns_steps()
         wait = wait if isinstance(cause, Exception) and not self._may_block_callbacks() else 0
+        if (failure := self._scope.failure) and isinstance(cause, Exception) and not isinstance(cause, Error):
+            with contextlib.suppress(AttributeError):  # the exception is frozen
+                cause.add_note(f"transaction {self.xid} could not commit: {failure}")  # as after raise_for_status()
         doubt = self._get_doubt()
         # Only the type: the text of an exception may contain business data.
         has_awaited_children = await self._request_rollback(doubt, type(cause).__name__, wait)
