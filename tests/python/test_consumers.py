@@ -21,7 +21,7 @@ from test_guard import make_request
 
 import assent
 import assent.httpx
-from assent import _scope
+from assent import _postgresql, _scope
 
 STACKS = pytest.mark.parametrize("stack", [stack for stack in stacks.list_stacks() if stack.server != "mysql"], ids=str)
 DRIVERS = [stack for stack in STACKS.args[1]
@@ -421,7 +421,7 @@ def test_an_update_that_adds_nothing_has_not_missed_its_row(run_consumer, caplog
     assert run_consumer(test) == 1
 
 
-def test_a_synchronous_block_does_not_stop_its_event_loop_for_ever(postgresql, caplog):
+def test_a_synchronous_block_does_not_stop_its_event_loop_for_ever(postgresql, monkeypatch, caplog):
     async def credit(connection, before_commit):
         with assent.Guard(key=None).consume(connection, {"id": secrets.token_hex(8)}, consumer="credits"):
             connection.execute("update account set balance = balance + 1 where id = %s", [account])
@@ -430,6 +430,7 @@ def test_a_synchronous_block_does_not_stop_its_event_loop_for_ever(postgresql, c
     async def credit_twice(before_commit):
         return await asyncio.gather(credit(first, before_commit), credit(second, before_commit), return_exceptions=True)
 
+    monkeypatch.setattr(_postgresql, "LOCK_WAIT_MS", 200)
     account = secrets.token_hex(8)
     postgresql.run(f"insert into account values ('{account}', 0)")
     with contextlib.closing(postgresql.connect()) as first, contextlib.closing(postgresql.connect()) as second:

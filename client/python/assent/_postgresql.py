@@ -26,6 +26,7 @@ FIND_HIDDEN_TABLE = (
     "where c.oid = pg_catalog.to_regclass(cast(? as text)) and nspname <> current_schema()"
 )
 CANCEL_SECONDS = 5.0
+LOCK_WAIT_MS = 5000
 GRACE_SECONDS = 1.0  # a wait that began at the join gets the clearer error of the server's own limit
 # In a failed transaction, COMMIT and PREPARE roll back without an error.  This fails first, in the same round trip.
 UNLESS_FAILED = "select pg_catalog.pg_backend_pid(); "
@@ -92,7 +93,7 @@ class PostgreSql(Database):
         await super().create_guard_table(table)
 
     async def limit_lock_wait(self) -> None:
-        await self.execute(self.LIMIT_WAIT.format(5000))
+        await self.execute(self.LIMIT_WAIT.format(LOCK_WAIT_MS))
 
     async def has_no_changes(self) -> bool:
         """The counts may include the session's transactions of the last second."""
