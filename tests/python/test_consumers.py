@@ -551,6 +551,29 @@ def test_each_way_to_write_through_another_connection_is_reported(run_consumer, 
     assert run_consumer(test) > 0
 
 
+@pytest.mark.parametrize("stack", [stack for stack in STACKS.args[1] if stack.layer is stacks.Driver
+                                   and stack.server == "postgresql"], ids=str)
+def test_a_function_that_writes_in_the_transaction_of_another_connection_is_reported(run_consumer, caplog):
+    async def test(layer, guard, account):
+        update = f"update account set balance = balance + 1 where id = '{account}'"
+        layer.server.run(f"create function credit_{account}() returns int language sql as $${update} returning 7$$")
+        await (other := stacks.Driver(layer.driver, layer.server)).open()
+        if layer.driver == "asyncpg":
+            await other.execute("begin")
+        for sql, report in (credit := (f"select credit_{account}()", "logged")), ("select abs(7)", ""), credit:
+            with expect_report(report, "not part of it", caplog):
+                async with consume(guard, layer, secrets.token_hex(8)):
+                    if layer.driver == "asyncpg":
+                        assert await other.handle.fetchval(sql) == 7
+                    else:
+                        await stacks.resolve((cursor := other.handle.cursor()).execute(sql))
+                        assert await stacks.resolve(cursor.fetchone()) == (7,)
+        await other.execute("commit")
+        await other.close()
+
+    assert run_consumer(test) == 2
+
+
 @DJANGO
 def test_a_write_on_a_new_connection_of_psycopg2_is_reported(run_consumer, caplog):
     async def test(layer, guard, account):

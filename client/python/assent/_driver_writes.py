@@ -6,6 +6,7 @@ cursors, and of the second only a consumer's own connection is watched.
 """
 
 import codecs
+import collections
 import contextlib
 import functools
 import gc
@@ -16,15 +17,18 @@ import types
 from collections.abc import Callable
 from typing import Any
 
+from ._blocking import run
 from ._call_sites import check_consumer_write, consumers
-from ._foreign import has_written
+from ._database import Database, list_classes
+from ._drivers import DRIVERS
+from ._foreign import PostgreSql, has_written
 from ._local import Local, enlisted
 from ._methods import replace_if_imported, replace_method
 from ._missed_rows import ENDED_BY_DRIVER, get_outside_transaction, transactions
 from ._postgresql import Psycopg2
 from ._psycopg_hooks import PSYCOPG2_METHODS
 from ._scope import REMEDY, Block, Scope, current, is_incidental, skipped_delivery, warn_once
-from ._sql_text import WRITE, has_writing_clause, read_start
+from ._sql_text import ROUTINE_CALL, WRITE, has_writing_clause, read_start
 
 # By module: its classes, whose methods run the application's statements.
 CLASSES = {
@@ -39,6 +43,7 @@ CLASSES = {
 METHODS = *PSYCOPG2_METHODS, "copy"
 ASYNCPG_METHODS = *METHODS, "fetch", "fetchrow", "fetchval", "fetchmany", "copy_to_table", "copy_records_to_table"
 ROUTINE = re.compile(r"(?:call|do)\b")
+COUNTED_CALLS = 20  # of each function, because each costs two queries
 EMPTY_RESULTS = "UPDATE 0", "DELETE 0"
 WRAPPERS = (
     "psycopg",
@@ -66,6 +71,8 @@ SHARED_CONNECTION = (
     "a thread or task that is outside a block writes on that block's connection, so the block's rollback would undo "
     "its write: give each request a connection of its own, as from a pool"
 )
+
+counted_calls = collections.Counter[str]()
 
 
 def is_direct_call() -> bool:
@@ -118,16 +125,60 @@ def check_statement(owner: Any, method: str, sql: object, result: object) -> Non
         check_consumer_write("a driver's connection")
 
 
+def read_address(connection: Any) -> object:
+    """Of an open connection to PostgreSQL."""
+    with contextlib.suppress(Exception):
+        return connection._addr if hasattr(connection, "_addr") else (connection.info.host, connection.info.port)
+    return None
+
+
+def find_function_database(owner: Any, sql: object) -> Database | None:
+    """If only the server can tell whether `sql` writes outside the block.
+
+    It must be the PostgreSQL of a block: on a server that only has its protocol, our query would abort the transaction.
+    """
+    if type(sql) is not str or not isinstance(scope := current.get(), Block) or not scope.is_open:
+        return None
+    connection = getattr(owner, "connection", owner)
+    if id(connection) in enlisted or id(getattr(connection, "_proxy", None)) in enlisted:
+        return None
+    if not (found := ROUTINE_CALL.match(sql)) or counted_calls[found[0]] >= COUNTED_CALLS or not is_direct_call():
+        return None
+    kind, is_async = next((DRIVERS[name] for name in list_classes(connection) if name in DRIVERS), (Database, False))
+    if not kind.HAS_SETTINGS or getattr(connection, "async_", False) or not (address := read_address(connection)):
+        return None
+    if address not in map(read_address, scope.connections) or is_incidental():
+        return None
+    counted_calls[found[0]] += 1
+    return kind(connection, is_async)
+
+
+async def count_writes(database: Database) -> int:
+    """Those of its open transaction.  A statement that has committed by itself leaves no count."""
+    connection = database.connection
+    is_open = connection.info.transaction_status == 2 if hasattr(connection, "info") else connection.is_in_transaction()
+    rows = await database.fetch(f"{PostgreSql.COUNT} + ?", 0) if is_open else ()
+    return int(rows[0][0]) if rows else 0
+
+
 def wrap_method(original: Callable[..., Any]) -> Callable[..., Any]:
     def execute(owner: Any, /, *args: Any, **options: Any) -> Any:
+        database = find_function_database(owner, sql := next(iter(args), ""))
+        before = 0 if database is None else run(count_writes(database))
         result = original(owner, *args, **options)
-        check_statement(owner, original.__name__, next(iter(args), ""), result)
+        if database is not None and run(count_writes(database)) > before:
+            warn_once(OTHER_CONNECTION)
+        check_statement(owner, original.__name__, sql, result)
         return result
 
     async def execute_async(owner: Any, /, *args: Any, **options: Any) -> Any:
+        database = find_function_database(owner, sql := next(iter(args), ""))
+        before = 0 if database is None else await count_writes(database)
         result = await original(owner, *args, **options)
+        if database is not None and await count_writes(database) > before:
+            warn_once(OTHER_CONNECTION)
         with contextlib.suppress(Exception):  # another task has closed the connection, but the statement has run
-            check_statement(owner, original.__name__, next(iter(args), ""), result)
+            check_statement(owner, original.__name__, sql, result)
         return result
 
     is_async = any(map(inspect.iscoroutinefunction, (original, inspect.unwrap(original))))
