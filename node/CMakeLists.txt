@@ -37,6 +37,7 @@ add_library(assent_databases STATIC
     databases/payload.c
     databases/pool.c
     databases/task.c
+    databases/typing.c
     databases/hazard.c
     databases/outbox.c
     databases/outbox_table.c

@@ -309,6 +309,8 @@ bool call_statements(struct databases_request *r, task_step opened)
         error = "it is too long";
     if (error != NULL)
         say_why(r, error);
+    else if (r->slot->kind == DIALECT_POSTGRESQL)
+        typing_run_script(r, on_list);
     else
         task_script(r, on_list);
     return error == NULL;

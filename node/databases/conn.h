@@ -39,6 +39,7 @@ struct conn_answer {
     const char *error; /* one printable line; "" when DONE */
     char sqlstate[6];  /* of the error; "" without one */
     unsigned number;   /* MariaDB's for the error; 0: none */
+    uint32_t position; /* PostgreSQL: of the error in the statement's text, from 1; 0: none */
     bool names_only;   /* the error is known to quote no value */
     uint32_t at;       /* which statement of a list says so, from 0: the one that ended it, or the last */
     int64_t changed;   /* rows that it changed or returned; -1: it is none that counts */
@@ -74,12 +75,33 @@ struct conn_value {
     struct assent_bytes text;
 };
 
+#define CONN_PARAMETERS_MAX 256
+/* A set of a statement's placeholders. */
+struct conn_parameters {
+    uint64_t bits[CONN_PARAMETERS_MAX / 64];
+};
+
+static inline bool conn_has_parameter(const struct conn_parameters *set, uint32_t i)
+{
+    return i < CONN_PARAMETERS_MAX && (set->bits[i / 64] >> i % 64 & 1) != 0;
+}
+
+/* All but the first are for PostgreSQL, and not for the last statement of a list. */
+enum conn_action {
+    CONN_EXECUTE,
+    CONN_EXECUTE_ONCE, /* it gets no name in the session */
+    CONN_PARSE,
+    CONN_DESCRIBE /* no statement: a row with the type's OID for each placeholder of the one just parsed */
+};
+
 /* What to run; everything is copied.  A list ends with the first one that fails, or that changes nothing
  * although it must. */
 struct conn_statement {
     struct assent_bytes sql;
-    bool must_change; /* or return rows */
-    bool reset;       /* MariaDB: no statement, but what reset() does */
+    enum conn_action action;
+    struct conn_parameters numeric; /* PostgreSQL: these have that type; it infers the others */
+    bool must_change;               /* or return rows */
+    bool reset;                     /* MariaDB: no statement, but what reset() does */
     /* True: one statement, prepared by the server, with `n` values for its placeholders.
      * False: one or more, with ';' between them. */
     bool prepared;

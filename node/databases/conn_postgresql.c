@@ -79,8 +79,10 @@ static void fail_result(struct postgresql *pg, const PGresult *result)
     const char *sqlstate = PQresultErrorField(result, PG_DIAG_SQLSTATE);
     const char *text = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
     const char *hint = PQresultErrorField(result, PG_DIAG_MESSAGE_HINT);
+    const char *position = PQresultErrorField(result, PG_DIAG_STATEMENT_POSITION);
     char line[2 * CONN_ERROR_BYTES_MAX];
     if (sqlstate != NULL && pg->answer.class == CONN_DONE) {
+        pg->answer.position = position != NULL ? (uint32_t)strtoul(position, NULL, 10) : 0;
         snprintf(pg->answer.sqlstate, sizeof pg->answer.sqlstate, "%s", sqlstate);
         pg->answer.names_only = postgresql_has_names_only(result, sqlstate);
     }
@@ -359,6 +361,8 @@ static bool result_take(struct postgresql *pg, PGresult *result)
         command_take(pg, result);
         return true;
     case PGRES_COMMAND_OK:
+        if (!pg->describing && PQnparams(result) > 0)
+            postgresql_list_parameter_types(&pg->rows, result);
         command_take(pg, result);
         return true;
     case PGRES_PIPELINE_ABORTED: /* it did not run */
@@ -533,12 +537,18 @@ static char *copy(struct assent_bytes text)
     return strndup(text.base != NULL ? (const char *)text.base : "", text.size);
 }
 
-/* The types are the server's to find: a text without one takes that of its place in the
+/* Most types are the server's to find: a text without one takes that of its place in the
  * statement.  `parsed`, in a pipeline: it may get a name, which it gets first where this is set. */
 static int send_prepared(struct postgresql *pg, const char *sql, const struct conn_statement *st,
                          int8_t *parsed)
 {
-    bool named = parsed != NULL && !pg->names.off;
+    Oid declared[CONN_PARAMETERS_MAX];
+    const Oid *types = postgresql_declare_types(declared, st);
+    if (st->action == CONN_PARSE)
+        return PQsendPrepare(pg->handle, "", sql, types != NULL ? (int)st->n : 0, types);
+    if (st->action == CONN_DESCRIBE)
+        return PQsendDescribePrepared(pg->handle, "");
+    bool named = parsed != NULL && !pg->names.off && types == NULL && st->action == CONN_EXECUTE;
     const char **values = calloc(st->n + 1, sizeof *values);
     bool whole = values != NULL;
     for (uint32_t i = 0; whole && i < st->n; i++)
@@ -556,7 +566,7 @@ static int send_prepared(struct postgresql *pg, const char *sql, const struct co
     if (ok && place >= 0)
         ok = PQsendQueryPrepared(pg->handle, name, (int)st->n, values, NULL, NULL, 0);
     else if (ok)
-        ok = PQsendQueryParams(pg->handle, sql, (int)st->n, NULL, values, NULL, NULL, 0);
+        ok = PQsendQueryParams(pg->handle, sql, (int)st->n, types, values, NULL, NULL, 0);
     for (uint32_t i = 0; values != NULL && i < st->n; i++)
         free((void *)values[i]);
     free(values);

@@ -10,6 +10,7 @@
  *   call_resolve.c      confirm and cancel of xa://
  *   call_inspect.c      what a database knows of a branch
  *   call_try.c          try of xa://
+ *   typing.c            finds the numbers of a try that PostgreSQL would compare as texts
  *   call_admit.c        keeps some of max_prepared_transactions for transactions that have begun
  *   call_at.c           at://
  *   at_upgrade.c        keeps the SQL of AT mode in a database up to date
@@ -39,6 +40,7 @@
 #include "node/databases/dial.h"
 #include "node/databases/dialect.h"
 #include "node/databases/script.h"
+#include "node/databases/typing.h"
 #include "statemachine/binding.h"
 #include "statemachine/try_options.h"
 
@@ -85,6 +87,7 @@ struct pool {
     struct requests urgent, patient;  /* that wait for a connection */
     struct databases_request *clears; /* call_clear.c: clears branches, or is about to; NULL: nobody */
     struct requests gathered;         /* come along next time */
+    struct typing_cache types;
     size_t name_size;
     char name[];
 };
@@ -149,6 +152,8 @@ struct task_call {
     task_step opened;            /* gets the answer if one of these ended the list */
     uint32_t closing;            /* the position of the first one that follows them */
     bool may_commit;             /* MariaDB: one of the branch's statements could end a transaction */
+    struct typing typing;
+    task_step typed; /* gets the answer to the whole list */
     struct prepared_name name;
     struct prepared_name alias;      /* the name without the incarnation, if a program may have used it */
     enum prepared_spelling spelling; /* of `name`, once the database has listed it */
@@ -266,6 +271,11 @@ void task_say(struct databases_request *r, const char *format, ...) __attribute_
 
 /* Go on with r->begin if the connection's database is the right one; else end the request. */
 void identify_database(struct databases_request *r);
+
+/* ---- typing.c ---- */
+
+/* As task_script(), for the list of a try on PostgreSQL. */
+void typing_run_script(struct databases_request *r, task_step next);
 
 /* ---- barrier.c ---- */
 

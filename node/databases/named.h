@@ -23,7 +23,8 @@ struct named_rules {
     bool postgresql;  /* else MariaDB or MySQL */
     bool backslashes; /* escape quotes in texts */
     bool pooled;      /* the session is shared with other clients: SET becomes SET LOCAL */
-    /* PostgreSQL compares two parameters as texts, so the first is cast if both are numbers.  May be NULL. */
+    /* Of two numbers that are compared directly, the first is cast.  typing.c finds all others, but needs a
+     * statement that PostgreSQL accepts, unlike `$1 between $2 and 10`.  May be NULL. */
     bool (*is_number)(const void *data, struct assent_bytes name);
     const void *data;
 };

@@ -1,6 +1,7 @@
 /* Classifies the errors and parameter types that PostgreSQL reports. */
 #include "node/databases/postgresql_result.h"
 
+#include <stdio.h>
 #include <string.h>
 
 /* By SQLSTATE; the longest prefix first. */
@@ -72,6 +73,25 @@ void postgresql_classify_name(struct names *names, int place, const PGresult *de
                  type != OID_JSONB)
             names->state[place] = NAME_UNUSED;
     }
+}
+
+void postgresql_list_parameter_types(struct rows *rows, const PGresult *description)
+{
+    rows_reset(rows, 1, CONN_PARAMETERS_MAX);
+    for (int i = 0; i < PQnparams(description) && rows_add(rows); i++) {
+        char oid[16];
+        rows_put(rows, oid, (size_t)snprintf(oid, sizeof oid, "%u", PQparamtype(description, i)));
+    }
+}
+
+const Oid *postgresql_declare_types(Oid types[CONN_PARAMETERS_MAX], const struct conn_statement *st)
+{
+    bool has_any = false;
+    for (uint32_t i = 0; i < st->n && i < CONN_PARAMETERS_MAX; i++) {
+        types[i] = conn_has_parameter(&st->numeric, i) ? OID_NUMERIC : InvalidOid;
+        has_any |= types[i] != InvalidOid;
+    }
+    return has_any ? types : NULL;
 }
 
 bool postgresql_may_use_name(const struct names *names, int place, const struct conn_statement *st)

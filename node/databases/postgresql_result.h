@@ -18,5 +18,9 @@ bool postgresql_has_names_only(const PGresult *result, const char *sqlstate);
 void postgresql_classify_name(struct names *names, int place, const PGresult *description);
 /* May this execution use the name, given its values? */
 bool postgresql_may_use_name(const struct names *names, int place, const struct conn_statement *st);
+/* Replace the rows by the result of CONN_DESCRIBE. */
+void postgresql_list_parameter_types(struct rows *rows, const PGresult *description);
+/* Fill and return `types`; NULL if the server is to infer all. */
+const Oid *postgresql_declare_types(Oid types[CONN_PARAMETERS_MAX], const struct conn_statement *st);
 
 #endif /* NODE_POSTGRESQL_RESULT_H */

@@ -57,7 +57,7 @@ void script_add(struct script *s, const struct conn_statement *like)
     s->values[s->n++] = s->value_n;
 }
 
-const struct conn_statement *script_list(struct script *s)
+struct conn_statement *script_list(struct script *s)
 {
     size_t from = 0;
     uint32_t value = 0;

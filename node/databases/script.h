@@ -33,6 +33,6 @@ uint32_t script_values(const struct script *s);
 /* The statement is complete.  `like`: everything but its text and its values. */
 void script_add(struct script *s, const struct conn_statement *like);
 /* All of them; borrowed until the next change.  NULL: their texts are too long. */
-const struct conn_statement *script_list(struct script *s);
+struct conn_statement *script_list(struct script *s);
 
 #endif /* NODE_SCRIPT_H */
