@@ -68,11 +68,13 @@ static void maria_disconnect(void *conn)
     mysql_close(conn);
 }
 
-/* Prepared branches belong to the server, not to one of its databases. */
+/* Prepared branches belong to the server, not to one of its databases.  A copy of MySQL's data directory has
+ * the UUID of the original. */
 static void maria_locate(void *conn, char out[XA_LOCATION_BYTES])
 {
-    const char *sql = mariadb_connection(conn) ? "select sha2(concat_ws(':', @@hostname, @@datadir), 256)"
-                                               : "select sha2(@@server_uuid, 256)";
+    const char *sql = mariadb_connection(conn)
+                          ? "select sha2(concat_ws(':', @@hostname, @@datadir), 256)"
+                          : "select sha2(concat_ws(':', @@hostname, @@datadir, @@server_uuid), 256)";
     MYSQL_RES *answer = mysql_query(conn, sql) == 0 ? mysql_store_result(conn) : NULL;
     MYSQL_ROW row = answer != NULL ? mysql_fetch_row(answer) : NULL;
     if (row != NULL && row[0] != NULL)

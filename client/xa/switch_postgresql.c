@@ -27,9 +27,23 @@ static int pq_get_socket(void *conn)
     return PQsocket(conn);
 }
 
+/* A physical copy has the identity of its original, as a promoted standby has.  But only the standby takes over
+ * the configured address, which may be a list. */
 static void pq_locate(void *conn, char out[XA_LOCATION_BYTES])
 {
-    PGresult *answer = PQexec(conn, XA_PQ_LOCATION_SQL);
+    static const char *const keywords[] = {"host", "hostaddr", "port"};
+    const char *values[] = {NULL, NULL, NULL};
+    PQconninfoOption *options = PQconninfo(conn);
+    for (const PQconninfoOption *option = options; option != NULL && option->keyword != NULL; option++)
+        for (size_t i = 0; i < sizeof keywords / sizeof keywords[0]; i++)
+            if (strcmp(option->keyword, keywords[i]) == 0)
+                values[i] = option->val;
+    PGresult *answer =
+        PQexecParams(conn,
+                     "select encode(sha256(convert_to(concat_ws(' ', (" XA_PQ_LOCATION_SQL "), "
+                     "$1::text, $2::text, $3::text), 'UTF8')), 'hex')",
+                     3, NULL, values, NULL, NULL, 0);
+    PQconninfoFree(options);
     if (PQntuples(answer) == 1)
         snprintf(out, XA_LOCATION_BYTES, "%s", PQgetvalue(answer, 0, 0));
     PQclear(answer);

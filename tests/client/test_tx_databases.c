@@ -18,6 +18,7 @@
 #include "assent/xopen/tx.h"
 #include "client/servers/guard_server.h"
 #include "client/servers/pooler.h"
+#include "client/servers/postgresql_pair.h"
 #include "client/tx/manager.h"
 #include "own_my.h"
 #include "own_pq.h"
@@ -368,6 +369,35 @@ static void each_database_has_a_location_of_its_own(void **state)
     assert_string_equal(resources[0].location, resources[3].location);
 }
 
+static void a_copy_has_another_location_and_a_failover_keeps_it(void **state)
+{
+    struct postgresql_pair pair;
+    char locations[2][2][XA_LOCATION_BYTES];
+    (void)state;
+    postgresql_pair_start(&pair, NULL);
+    postgresql_pair_follow(&pair, false);
+    for (int i = 0; i < 2; i++) {
+        char text[1024], detail[TX_DETAIL_BYTES];
+        configure("user=root database=bank socket=");
+        snprintf(text, sizeof text,
+                 "%s\nresource moving postgresql host=%s user=guard dbname=postgres\n"
+                 "resource copy postgresql host=%s user=guard dbname=postgres",
+                 getenv("ASSENT_TX"), pair.socket, pair.server[1].socket);
+        setenv("ASSENT_TX", text, 1);
+        if (i == 1)
+            postgresql_pair_fail_over(&pair);
+        assert_int_equal(tx_open(), TX_OK);
+        const struct tx_resource *resources = assent_tx_manager(detail)->resources;
+        assent_tx_manager_release();
+        for (int k = 0; k < 2; k++)
+            memcpy(locations[i][k], resources[2 + k].location, XA_LOCATION_BYTES);
+        assert_int_equal(tx_close(), TX_OK);
+    }
+    postgresql_pair_stop(&pair);
+    assert_string_not_equal(locations[0][0], locations[0][1]);
+    assert_string_equal(locations[0][0], locations[1][0]);
+}
+
 /* ---- */
 
 static int fresh(void **state)
@@ -431,6 +461,7 @@ int main(int argc, char **argv)
         CLAIM(a_wrong_open_string_is_named),
         CLAIM(a_write_that_no_rollback_undoes_is_a_hazard),
         CLAIM(each_database_has_a_location_of_its_own),
+        CLAIM(a_copy_has_another_location_and_a_failover_keeps_it),
     };
     int failures = cmocka_run_group_tests(tests, NULL, NULL);
     PQfinish(pg);
