@@ -11,7 +11,9 @@
 #include <string.h>
 
 #include "assent/guard.h"
+#include "client/guard/redis_undo.h"
 #include "client/guard/scope.h"
+#include "client/guard/warning.h"
 
 /* The last argument of every script is a number, which it appends to its word.  Another command's reply,
  * which the application has left unread, therefore cannot pass for ours. */
@@ -21,55 +23,6 @@
     "return type(said) == 'table' and said or said .. ' ' .. ARGV[#ARGV]\n"
 #define ARGUMENTS_MAX 16
 
-/* perform() runs an effect and notes its commands, which it examines only if the effect has not succeeded.
- * Redis cannot roll back, and a copy of each key would slow every call.  But counters can be counted back, so
- * that is done if the effect has left its own key changed and has written nothing else. */
-#define EFFECT_SCRIPT                                                                                        \
-    "local signs = {INCR = 1, INCRBY = 1, HINCRBY = 1, DECR = -1, DECRBY = -1}\n"                            \
-    "local counts, others = {}, {}\n"                                                                        \
-    "local function watch(call) return function(name, ...)\n"                                                \
-    "  local reply = call(name, ...)\n"                                                                      \
-    "  name = tostring(name):upper()\n"                                                                      \
-    "  if not signs[name] then others[name] = true\n"                                                        \
-    "  elseif type(reply) == 'number' then counts[#counts + 1] = {name, ...} end\n"                          \
-    "  return reply\n"                                                                                       \
-    "end end\n"                                                                                              \
-    "local function has_only_counted()\n"                                                                    \
-    "  for name in pairs(others) do\n"                                                                       \
-    "    local info, reads = redis.pcall('COMMAND', 'INFO', name)[1], false\n"                               \
-    "    for _, flag in ipairs(info and info[3] or {}) do reads = reads or flag.ok == 'readonly' end\n"      \
-    "    if not reads then return false end\n"                                                               \
-    "  end\n"                                                                                                \
-    "  return true\n"                                                                                        \
-    "end\n"                                                                                                  \
-    "local function has_changed(key)\n"                                                                      \
-    "  local sums = {}\n"                                                                                    \
-    "  for _, c in ipairs(counts) do\n"                                                                      \
-    "    if c[2] == key then\n"                                                                              \
-    "      local field = c[4] and tostring(c[3]) or ''\n"                                                    \
-    "      sums[field] = (sums[field] or 0) + signs[c[1]] * (c[4] or c[3] or 1)\n"                           \
-    "    end\n"                                                                                              \
-    "  end\n"                                                                                                \
-    "  for _, sum in pairs(sums) do if sum ~= 0 then return true end end\n"                                  \
-    "end\n"                                                                                                  \
-    "local function count_back(name, key, a, b)\n"                                                           \
-    "  if not b then redis.pcall(signs[name] > 0 and 'DECRBY' or 'INCRBY', key, a or 1)\n"                   \
-    "  elseif type(b) == 'number' then redis.pcall(name, key, a, 0 - b)\n"                                   \
-    "  elseif b ~= '0' then redis.pcall(name, key, a, b:match('^-(.*)') or '-' .. b) end\n"                  \
-    "end\n"                                                                                                  \
-    "local function perform(effect, key, arg)\n"                                                             \
-    "  local api = {call = watch(redis.call), pcall = watch(redis.pcall)}\n"                                 \
-    "  setmetatable(api, {__index = redis})\n"                                                               \
-    "  local ok, said = xpcall(function() return effect(key, arg, api, api) end,\n"                          \
-    "    function(e) return e end)\n"                                                                        \
-    "  local failed = not ok or said == 'FAILURE' or type(said) == 'table' and said.err\n"                   \
-    "  if failed and has_changed(key) and has_only_counted() then\n"                                         \
-    "    for i = #counts, 1, -1 do count_back(unpack(counts[i])) end\n"                                      \
-    "  end\n"                                                                                                \
-    "  if not ok then error(said, 0) end\n"                                                                  \
-    "  return said\n"                                                                                        \
-    "end\n"                                                                                                  \
-    "local function effect(key, arg, redis, server)\n"
 /* As from redis.error_reply() and redis.pcall(). */
 #define PASS_ERROR "if type(said) == 'table' and said.err then return said end\n"
 
@@ -118,7 +71,7 @@ static const char script_tail[] = "\nend\n"
                                   "if said == 'FAILURE' then return 'REFUSED' end\n"
                                   "mark(own_key)\n"
                                   "if earlier_key ~= own_key then mark(earlier_key) end\n"
-                                  "return 'RUN'\n";
+                                  "return said == false and 'FALSE' or 'RUN'\n";
 /* Lua's numbers are doubles: above 2^53 the sum is Redis's own, and taken back if it fell
  * below zero. */
 static const char adjust_body[] = "if redis.call('EXISTS', key) == 0 then return 'FAILURE' end\n"
@@ -188,7 +141,7 @@ static const char branch_tail[] = "\nend\n"
                                   "end\n"
                                   "if said == 'FAILURE' then return 'REFUSED' end\n"
                                   "put(tostring(tonumber(ARGV[1]) + 1))\n"
-                                  "return 'RUN'\n";
+                                  "return said == false and 'FALSE' or 'RUN'\n";
 static const char outcome_script[] =
     ROW_SCRIPT "if state and not state:match('^[1-4]$') then return 'CORRUPT' end\n"
                "if not state or (shared and not row[1]) then put(state or '4', '0') end\n"
@@ -292,8 +245,17 @@ static const char *get_owner(const struct assent_guard_call *call, char separato
                                                                                            : "";
 }
 
-static int verdict_of(const char *word, struct assent_guard_result *result)
+static int verdict_of(const struct assent_guard_call *call, const char *word,
+                      struct assent_guard_result *result)
 {
+    static atomic_flag has_warned = ATOMIC_FLAG_INIT;
+    if (strcmp(word, "FALSE") == 0) { /* it may mean "refused", or "nothing to do" */
+        if (assent_guard_class_of(call->op) == ASSENT_GUARD_CLASS_TRY || strcmp(call->op, "msg") == 0)
+            warning_print_once(&has_warned, call,
+                               "the effect has returned false, which counts as success: return 'FAILURE' to "
+                               "refuse, or nothing to succeed");
+        word = "RUN";
+    }
     for (int v = ASSENT_GUARD_RUN; v <= ASSENT_GUARD_REFUSED; v++) {
         if (strcmp(word, assent_guard_verdict_name((enum assent_guard_verdict)v)) == 0) {
             result->verdict = (enum assent_guard_verdict)v;
@@ -302,6 +264,24 @@ static int verdict_of(const char *word, struct assent_guard_result *result)
     }
     snprintf(result->detail, sizeof result->detail, "the script said %s", word);
     return ASSENT_PROTOCOL;
+}
+
+/* The call's last use of the barrier, if it was refused.  It is kept in `op`, before the attempt. */
+struct refusal {
+    uint32_t use;  /* 0: none */
+    uint32_t hash; /* of the effect, and of the number of uses afterwards */
+};
+#define REFUSAL_OFFSET (ATTEMPT_OFFSET - sizeof(struct refusal))
+
+/* FNV-1a. */
+static uint32_t hash_effect(const char *lua, const char *key, const char *arg)
+{
+    const char *const parts[] = {lua, key, arg};
+    uint32_t hash = 2166136261u;
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
+        for (size_t k = 0, size = strlen(parts[i]); k <= size; k++)
+            hash = (hash ^ (uint8_t)parts[i][k]) * 16777619u;
+    return hash;
 }
 
 static int enter_barrier(redisContext *redis, struct assent_guard_call *call, const char *head,
@@ -313,7 +293,13 @@ static int enter_barrier(redisContext *redis, struct assent_guard_call *call, co
         return ASSENT_INVALID;
     char own[KEY_BYTES], other[KEY_BYTES], earlier[KEY_BYTES], ttl[16], word[16];
     const char *origin = assent_guard_origin(call->op);
-    unsigned use = (unsigned)(call->uses + 1);
+    /* The retry of a refused effect takes that effect's barrier id, where the undo will look for it. */
+    const bool has_space = strlen(call->op) < REFUSAL_OFFSET;
+    struct refusal last = {0};
+    if (has_space)
+        memcpy(&last, call->op + REFUSAL_OFFSET, sizeof last);
+    const bool is_retry = last.use != 0 && last.hash == hash_effect(lua, key, arg) + call->uses;
+    const uint32_t use = is_retry ? last.use : call->uses + 1;
     key_make(own, call, scope_get_barrier_op(call), use);
     key_make(earlier, call, call->op, use);
     key_make(other, call, origin != NULL ? origin : call->op, use);
@@ -322,12 +308,18 @@ static int enter_barrier(redisContext *redis, struct assent_guard_call *call, co
         "4", own, other, key, earlier, ttl, get_owner(call, '-'), origin != NULL ? "1" : "0", arg};
     int rc = eval(redis, (const char *[]){head, lua, script_tail}, args, word, result);
     if (rc == ASSENT_OK)
-        rc = verdict_of(word, result);
+        rc = verdict_of(call, word, result);
     /* Each script is a transaction of its own: after an error the next attempt is of the
      * same use. */
-    if (rc == ASSENT_OK)
-        call->uses = use;
-    return rc;
+    if (rc != ASSENT_OK)
+        return rc;
+    call->uses++;
+    last = result->verdict == ASSENT_GUARD_REFUSED
+               ? (struct refusal){use, hash_effect(lua, key, arg) + call->uses}
+               : (struct refusal){0};
+    if (has_space)
+        memcpy(call->op + REFUSAL_OFFSET, &last, sizeof last);
+    return ASSENT_OK;
 }
 
 int assent_guard_redis_eval(struct redisContext *redis, struct assent_guard_call *call, const char *lua,
@@ -416,7 +408,7 @@ int assent_guard_redis_branch(struct redisContext *redis, const struct assent_gu
     snprintf(attempt, sizeof attempt, "%" PRIu32, scope_get_attempt(call));
     args[10 + ASSENT_GUARD_TOMBSTONE] = attempt;
     rc = eval(redis, (const char *[]){branch_head, lua, branch_tail}, args, word, result);
-    return rc == ASSENT_OK ? verdict_of(word, result) : rc;
+    return rc == ASSENT_OK ? verdict_of(call, word, result) : rc;
 }
 
 int assent_guard_redis_outcome(struct redisContext *redis, const struct assent_guard_call *call,

@@ -248,9 +248,9 @@ int assent_guard_redis_adjust(struct redisContext *redis, struct assent_guard_ca
                               int64_t amount, uint32_t ttl_s, struct assent_guard_result *result);
 /* Run any effect.  `lua` is the body of a function effect(key, arg), which runs if the verdict
  * is RUN.  It refuses by `return 'FAILURE'`, before its first write.  An error that it raises or
- * returns leaves the guard as it was.  What it wrote before an error or a refusal stays, except for some
- * counters (docs/how-to/guard.md).  KEYS and ARGV are the guard's.  `lua` must be a text of your program,
- * never one that a caller sent. */
+ * returns leaves the guard as it was.  What it wrote before an error or a refusal is undone only in the
+ * cases that docs/how-to/guard.md lists.  KEYS and ARGV are the guard's.  `lua` must be a text of your
+ * program, never one that a caller sent. */
 int assent_guard_redis_eval(struct redisContext *redis, struct assent_guard_call *call, const char *lua,
                             const char *key, const char *arg, uint32_t ttl_s,
                             struct assent_guard_result *result);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -448,6 +449,133 @@ static void the_counters_of_a_failed_effect_are_counted_back(void **state)
     }
 }
 
+/* A number that depends on the contents of all keys, and on which of them expire. */
+static long long digest_data(void)
+{
+    static const char lua[] =
+        "local reads = {string = {'GET'}, hash = {'HGETALL'}, set = {'SMEMBERS'}, list = {'LRANGE', 0, -1},"
+        "  zset = {'ZRANGE', 0, -1, 'WITHSCORES'}}\n"
+        "local keys, all = redis.call('KEYS', '*'), {} table.sort(keys)\n"
+        "for _, key in ipairs(keys) do\n"
+        "  local kind = redis.call('TYPE', key).ok\n"
+        "  local value = redis.call(reads[kind][1], key, unpack(reads[kind], 2))\n"
+        "  if kind == 'set' or kind == 'hash' then table.sort(value) end\n"
+        "  all[#all + 1] = {key, value, redis.call('TTL', key) > 500}\n"
+        "end\n"
+        "return tonumber(redis.sha1hex(cjson.encode(all)):sub(1, 12), 16)";
+    redisReply *reply = redisCommand(a, "EVAL %s 0", lua);
+    assert_non_null(reply);
+    assert_int_equal(reply->type, REDIS_REPLY_INTEGER);
+    const long long digest = reply->integer;
+    freeReplyObject(reply);
+    return digest;
+}
+
+static void the_writes_of_a_failed_effect_are_undone(void **state)
+{
+    static const struct {
+        const char *key, *lua;
+        bool stays;
+    } rows[] = {
+        {"balance", "r('SET', key, r('GET', key) - 101)", false},
+        {"balance", "r('DECRBY', key, 101) r('RPUSH', 'log', 'a', 'b') r('EXPIRE', 'log', 900)", false},
+        {"balance", "r('INCRBYFLOAT', key, 0.1) r('PERSIST', key) r('INCR', 'new')", false},
+        {"balance", "r('DEL', key, 'stock', 'absent') r('SADD', key, 'a')", false},
+        {"new", "r('SET', key, 1, 'NX', 'EX', 900) r('SETNX', key, 2)", false},
+        {"stock", "r('HSET', key, 'tea', 4, 'rum', 1) r('HDEL', key, 'tea', 'rum')", false},
+        {"stock", "r('HINCRBYFLOAT', key, 'tea', -5.5) redis.pcall('SADD', key, 'a')", false},
+        {"seats", "r('SADD', key, 'a', 'c', 7) r('srem', key, 'b', 'd')", false},
+        {"bids", "r('ZADD', key, 'GT', 7, 'a', 8, 'c') r('ZINCRBY', key, 0.3, 'a') r('ZREM', key, 'b')",
+         false},
+        {"bids", "redis.setresp(3) r('ZADD', key, 7, 'a', 8, 'c')", false},
+        {"queue", "r('LPUSH', key, 'x', 'y') r('RPOP', key) table.remove(r('LPOP', key, 9)) r('LPOP', key)",
+         false},
+        {"queue", "r('RPOP', key, 2)", false},
+        /* The effect has repaired its key, and keeps a record of its refusals. */
+        {"seats", "r('SADD', key, 'c') r('SREM', key, 'c') r('RPUSH', 'refusals', 'c')", true},
+        {"new", "r('SET', key, 1) r('DEL', key) r('RPUSH', 'refusals', 'c')", true},
+        /* One command cannot be undone. */
+        {"queue", "r('LPUSH', key, 'x', 'y') r('LTRIM', key, 0, 0)", true},
+        {"balance", "r('DECR', key) r('EXPIRE', 'stock', 0)", true},
+        {"balance", "r('DECR', key) r('SET', 'stock', 0)", true},
+    };
+    static const char *const endings[] = {"return 'FAILURE'", "error('failed')"};
+    (void)state;
+    for (size_t i = 0; i < 2 * (sizeof rows / sizeof rows[0]); i++) {
+        static const char *const setup[] = {
+            "FLUSHALL",       "SET balance 100 EX 900", "HSET stock tea 5",  "EXPIRE stock 900",
+            "SADD seats a b", "ZADD bids 0.1 a 2 b",    "RPUSH queue a b c", "EXPIRE queue 900"};
+        struct assent_guard_call call;
+        struct assent_guard_result result;
+        char lua[256];
+        for (size_t k = 0; k < sizeof setup / sizeof setup[0]; k++)
+            number(a, setup[k]);
+        const long long before = digest_data();
+        snprintf(lua, sizeof lua, "local r = redis.call %s %s", rows[i / 2].lua, endings[i % 2]);
+        assert_int_equal(assent_guard_call_init(&call, "tcc", "g", "01", "try"), ASSENT_OK);
+        (void)(i % 2 ? assent_guard_redis_eval(a, &call, lua, rows[i / 2].key, "", 60, &result)
+                     : assent_guard_redis_branch(a, &call, lua, rows[i / 2].key, "", 60, &result));
+        if ((i % 2 ? strstr(result.detail, ": failed") == NULL : result.verdict != ASSENT_GUARD_REFUSED) ||
+            (digest_data() != before) != rows[i / 2].stays)
+            fail_msg("%s: %s %s", lua, assent_guard_verdict_name(result.verdict), result.detail);
+    }
+}
+
+static enum assent_guard_verdict adjust_again(struct assent_guard_call *call, int64_t amount)
+{
+    struct assent_guard_result result;
+    assert_int_equal(assent_guard_redis_adjust(a, call, "balance", amount, 60, &result), ASSENT_OK);
+    return result.verdict;
+}
+
+static void a_refusal_may_be_retried_with_the_same_call(void **state)
+{
+    struct assent_guard_call call;
+    (void)state;
+    assert_int_equal(assent_guard_call_init(&call, "saga", "g", "01", "action"), ASSENT_OK);
+    assert_int_equal(adjust_again(&call, -150), ASSENT_GUARD_REFUSED);
+    assert_int_equal(adjust_again(&call, -150), ASSENT_GUARD_REFUSED);
+    number(a, "INCRBY balance 300");
+    assert_int_equal(adjust_again(&call, -150), ASSENT_GUARD_RUN);
+    assert_int_equal(verdict(b, "g", "action", -150), ASSENT_GUARD_DUPLICATE);
+    assert_int_equal(verdict(b, "g", "compensate", 150), ASSENT_GUARD_RUN);
+    assert_int_equal(number(a, "GET balance"), 400);
+
+    /* Further effects keep their positions. */
+    assert_int_equal(adjust_again(&call, -150), ASSENT_GUARD_RUN);
+    assert_int_equal(adjust_again(&call, -999), ASSENT_GUARD_REFUSED);
+    assert_int_equal(adjust_again(&call, -1), ASSENT_GUARD_RUN);
+    assert_int_equal(number(a, "EXISTS g-01-action-01 g-01-action-04 g-01-action-06"), 3);
+}
+
+static void a_try_that_returns_false_causes_one_warning(void **state)
+{
+    static const struct {
+        const char *gid, *op, *lua;
+        bool warns;
+    } rows[] = {{"g", "try", "", false},
+                {"g", "cancel", "return false", false},
+                {"first", "try", "return false", true},
+                {"second", "try", "return false", false}};
+    (void)state;
+    FILE *log = tmpfile();
+    const int own = dup(STDERR_FILENO);
+    assert_true(log != NULL && own >= 0);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct assent_guard_call call;
+        struct assent_guard_result result;
+        const off_t size = lseek(fileno(log), 0, SEEK_END);
+        assert_int_equal(assent_guard_call_init(&call, "tcc", rows[i].gid, "01", rows[i].op), ASSENT_OK);
+        (void)dup2(fileno(log), STDERR_FILENO);
+        (void)assent_guard_redis_branch(a, &call, rows[i].lua, "balance", "", 60, &result);
+        (void)dup2(own, STDERR_FILENO);
+        assert_int_equal(result.verdict, ASSENT_GUARD_RUN);
+        assert_int_equal(lseek(fileno(log), 0, SEEK_END) > size, rows[i].warns);
+    }
+    (void)close(own);
+    (void)fclose(log);
+}
+
 static void an_error_of_a_command_keeps_its_code(void **state)
 {
     struct assent_guard_call call;
@@ -584,6 +712,9 @@ int main(void)
         CLAIM(ids_with_a_colon_stay_apart),
         CLAIM(ids_with_a_hyphen_stay_apart),
         CLAIM(a_query_ignores_the_message_of_other_ids),
+        CLAIM(a_try_that_returns_false_causes_one_warning), /* before any other that returns false */
+        CLAIM(the_writes_of_a_failed_effect_are_undone),
+        CLAIM(a_refusal_may_be_retried_with_the_same_call),
         CLAIM(the_counters_of_a_failed_effect_are_counted_back),
         CLAIM(an_error_of_a_command_keeps_its_code),
     };
