@@ -14,6 +14,8 @@
 #include <string.h>
 
 #include "assent/guard.h"
+#include "client/guard/kept_writes.h"
+#include "client/guard/warning.h"
 #include "common/guard_sql.h"
 
 /* One connection; `wait_s` other than 0 limits the lock waits of the statements that may
@@ -23,6 +25,7 @@ struct guard_mariadb {
     uint32_t wait_s;
     unsigned long session_wait_s; /* MySQL: the session's own limit, to be put back; 0: it is unchanged */
     bool suspends_autocommit;
+    bool has_kept_writes; /* of work that has failed or refused */
 };
 
 #define MYSQL_QUERY_TIMEOUT   3024 /* max_execution_time */
@@ -597,9 +600,13 @@ static int execute_statement(void *db, const char *sql, struct assent_guard_resu
 {
     struct guard_mariadb *m = db;
     const bool begins = strcmp(sql, GUARD_SQL_BEGIN) == 0;
-    const int rc = begins ? run(m->conn, "set autocommit = 0", NULL, result) : skip_results(m->conn, result);
+    int rc = begins ? run(m->conn, "set autocommit = 0", NULL, result) : skip_results(m->conn, result);
     m->suspends_autocommit |= begins && rc == ASSENT_OK;
-    return rc == ASSENT_OK ? run(m->conn, sql, NULL, result) : rc;
+    if (rc == ASSENT_OK)
+        rc = run(m->conn, sql, NULL, result);
+    if (rc == ASSENT_OK && strcmp(sql, GUARD_SQL_SAVEPOINT_ROLLBACK) == 0)
+        m->has_kept_writes = kept_writes_are_reported(m->conn);
+    return rc;
 }
 
 /* This commits what is still open.  If it fails, the application's later statements would never commit. */
@@ -613,9 +620,12 @@ static void restore_autocommit(MYSQL *conn, bool has_committed)
 int assent_guard_mariadb_run(struct st_mysql *conn, const struct assent_guard_call *call,
                              assent_guard_work_cb work, void *data, struct assent_guard_result *result)
 {
+    static atomic_flag has_warned = ATOMIC_FLAG_INIT;
     struct guard_mariadb m = {.conn = conn};
     my_bool was = set_reconnect(conn, 0);
     int rc = assent_guard_run(&store, execute_statement, &m, call, work, data, result);
+    if (m.has_kept_writes) /* they may be a log that is meant to stay */
+        warning_print_once(&has_warned, call, KEPT_WRITES_MESSAGE);
     if (m.suspends_autocommit)
         restore_autocommit(conn, rc == ASSENT_OK && result->verdict <= ASSENT_GUARD_EMPTY);
     (void)set_reconnect(conn, was);

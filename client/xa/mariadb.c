@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "assent/xa.h"
+#include "client/guard/kept_writes.h"
 #include "client/xa/driver.h"
 #include "common/guard_sql.h"
 
@@ -228,20 +229,6 @@ static int mariadb_send(struct xa_branch *b, enum xa_act act)
     return rc;
 }
 
-static int check_rollback(struct xa_branch *b)
-{
-    if (mysql_warning_count(b->conn) == 0 || mysql_query(b->conn, "show warnings") != 0)
-        return ASSENT_OK;
-    MYSQL_RES *warnings = mysql_store_result(b->conn);
-    int rc = ASSENT_OK;
-    for (MYSQL_ROW row; warnings != NULL && (row = mysql_fetch_row(warnings)) != NULL;)
-        if (strtol(row[1], NULL, 10) == ER_WARNING_NOT_COMPLETE_ROLLBACK)
-            rc = refused(b, ASSENT_CORRUPT,
-                         "the rollback has left changes in a table without transactions, such as MyISAM");
-    mysql_free_result(warnings);
-    return rc;
-}
-
 static int mariadb_result(struct xa_branch *b, enum xa_act act)
 {
     int row = ASSENT_OK;
@@ -254,7 +241,8 @@ static int mariadb_result(struct xa_branch *b, enum xa_act act)
         return row;
     bool done = mysql_read_query_result(b->conn) == 0;
     if (done && (act == XA_ACT_ROLLBACK || act == XA_ACT_ROLLBACK_PREPARED))
-        return check_rollback(b);
+        return kept_writes_are_reported(b->conn) ? refused(b, ASSENT_CORRUPT, KEPT_WRITES_MESSAGE)
+                                                 : ASSENT_OK;
     if (done || row != ASSENT_OK)
         return row;
     int rc = assent_guard_mariadb_error(b->conn, &b->said);

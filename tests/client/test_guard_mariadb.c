@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/servers/guard_server.h"
 #include "guard_sql.h"
@@ -151,6 +152,51 @@ static void a_table_without_transactions_is_refused(void **state)
     }
     assert_int_equal(number_mariadb(conn, "select count(*) from myisam_branch"), 0);
     assert_int_equal(number_mariadb(conn, "select find_in_set('ANSI', @@sql_mode) > 0"), 1);
+    mysql_close(conn);
+}
+
+struct refusing_work {
+    MYSQL *conn;
+    const char *sql;
+};
+
+static int write_and_refuse(void *data, struct assent_guard_result *result)
+{
+    const struct refusing_work *work = data;
+    result->verdict = ASSENT_GUARD_REFUSED;
+    return mysql_query(work->conn, work->sql) == 0 ? ASSENT_OK : ASSENT_IO;
+}
+
+static void a_write_that_no_rollback_undoes_causes_one_warning(void **state)
+{
+    static const struct {
+        const char *gid, *sql;
+        bool warns;
+    } rows[] = {{"kept-0", "insert ignore into undone values (1), (1)", false},
+                {"kept-1", "insert into kept values (1)", true},
+                {"kept-2", "insert into kept values (2)", false}};
+    (void)state;
+    struct assent_guard_result result;
+    MYSQL *conn = connect_mariadb();
+    FILE *log = tmpfile();
+    const int own = dup(STDERR_FILENO);
+    assert_true(log != NULL && own >= 0);
+    assert_int_equal(assent_guard_mariadb_create(conn, NULL, NULL, &result), ASSENT_OK);
+    exec_mariadb(conn, "create table undone (n int primary key) engine = InnoDB");
+    exec_mariadb(conn, "create table kept (n int) engine = MyISAM");
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct assent_guard_call call;
+        struct refusing_work work = {conn, rows[i].sql};
+        const off_t size = lseek(fileno(log), 0, SEEK_END);
+        assert_int_equal(assent_guard_call_init(&call, "tcc", rows[i].gid, "01", "try"), ASSENT_OK);
+        (void)dup2(fileno(log), STDERR_FILENO);
+        (void)assent_guard_mariadb_run(conn, &call, write_and_refuse, &work, &result);
+        (void)dup2(own, STDERR_FILENO);
+        assert_int_equal(result.verdict, ASSENT_GUARD_REFUSED);
+        assert_int_equal(lseek(fileno(log), 0, SEEK_END) > size, rows[i].warns);
+    }
+    (void)close(own);
+    (void)fclose(log);
     mysql_close(conn);
 }
 
@@ -356,6 +402,7 @@ int main(int argc, char **argv)
                                        cmocka_unit_test(a_session_made_anew_is_not_trusted),
                                        cmocka_unit_test(a_copy_without_its_key_is_refused),
                                        cmocka_unit_test(a_table_without_transactions_is_refused),
+                                       cmocka_unit_test(a_write_that_no_rollback_undoes_causes_one_warning),
                                        cmocka_unit_test(the_first_call_on_a_table_takes_no_snapshot),
                                        cmocka_unit_test(the_status_of_the_transaction_comes_from_the_server),
                                        cmocka_unit_test(a_table_rebuilt_meanwhile_is_busy),
