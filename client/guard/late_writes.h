@@ -13,22 +13,26 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/guard/warning.h"
+
+/* Bits.  A function that writes has the tag SELECT, like any query. */
+enum { LATE_WRITES_WRITE = 1, LATE_WRITES_QUERY = 2 };
+
 struct late_writes {
     bool has_savepoint;  /* ROLLBACK TO SAVEPOINT has the tag ROLLBACK too */
     bool may_autocommit; /* no BEGIN has followed the last COMMIT or ROLLBACK */
-    bool has_written;    /* since then */
-    bool has_committed;  /* a write, for certain */
+    unsigned run;        /* the kinds of statements since then */
+    unsigned committed;  /* those that have been committed for certain */
 };
 
-/* A function that writes has the tag SELECT, like any query. */
-static inline bool late_writes_is_write(PGresult *answer)
+static inline unsigned late_writes_classify_result(PGresult *answer)
 {
     static const char *const tags[] = {"INSERT", "UPDATE",   "DELETE", "MERGE",
                                        "COPY",   "TRUNCATE", "CALL",   "DO"};
     for (size_t i = 0; i < sizeof tags / sizeof tags[0]; i++)
         if (strncmp(PQcmdStatus(answer), tags[i], strlen(tags[i])) == 0)
-            return strcmp(PQcmdTuples(answer), "0") != 0;
-    return false;
+            return strcmp(PQcmdTuples(answer), "0") != 0 ? LATE_WRITES_WRITE : 0;
+    return strncmp(PQcmdStatus(answer), "SELECT", strlen("SELECT")) == 0 ? LATE_WRITES_QUERY : 0;
 }
 
 static inline void late_writes_record_result(struct late_writes *seen, PGresult *answer)
@@ -39,12 +43,13 @@ static inline void late_writes_record_result(struct late_writes *seen, PGresult 
     } else if (strcmp(tag, "BEGIN") == 0 || strcmp(tag, "START TRANSACTION") == 0) {
         seen->may_autocommit = false;
     } else if (strcmp(tag, "COMMIT") == 0 || strcmp(tag, "ROLLBACK") == 0) {
-        seen->has_committed |= seen->has_written && tag[0] == 'C';
-        seen->has_written = false;
+        seen->committed |= tag[0] == 'C' ? seen->run : 0;
+        seen->run = 0;
         seen->may_autocommit = true;
-    } else if (late_writes_is_write(answer)) {
-        seen->has_committed |= seen->may_autocommit && !seen->has_savepoint;
-        seen->has_written = true;
+    } else {
+        const unsigned kind = late_writes_classify_result(answer);
+        seen->committed |= seen->may_autocommit && !seen->has_savepoint ? kind : 0;
+        seen->run |= kind;
     }
 }
 
@@ -54,7 +59,7 @@ static inline int late_writes_handle_event(PGEventId id, void *info, void *data)
     if (id == PGEVT_RESULTCREATE)
         late_writes_record_result(seen, ((PGEventResultCreate *)info)->result);
     else if (id == PGEVT_CONNRESET)
-        *seen = (struct late_writes){.may_autocommit = true, .has_committed = seen->has_committed};
+        *seen = (struct late_writes){.may_autocommit = true, .committed = seen->committed};
     else if (id == PGEVT_CONNDESTROY)
         free(seen);
     return 1;
@@ -72,18 +77,29 @@ static inline bool late_writes_watch_connection(PGconn *conn)
         }
         (void)PQsetInstanceData(conn, late_writes_handle_event, seen); /* fails only without the procedure */
     }
-    *seen = (struct late_writes){.has_committed = false};
+    *seen = (struct late_writes){.committed = 0};
     return true;
 }
 
-/* Call it before the library's own rollback.  It discards the results that the program has left unread. */
-static inline bool late_writes_have_stayed(PGconn *conn)
+/* The kinds of statements that have been committed.  Call it before the library's own rollback.  It discards
+ * the results that the program has left unread. */
+static inline unsigned late_writes_get_committed(PGconn *conn)
 {
     if (PQtransactionStatus(conn) == PQTRANS_ACTIVE)
         PQclear(PQexec(conn, ""));
     const struct late_writes *seen = PQinstanceData(conn, late_writes_handle_event);
-    return seen != NULL && (seen->has_committed || (seen->has_written && seen->may_autocommit &&
-                                                    PQtransactionStatus(conn) == PQTRANS_IDLE));
+    if (seen == NULL)
+        return 0;
+    return seen->committed |
+           (seen->may_autocommit && PQtransactionStatus(conn) == PQTRANS_IDLE ? seen->run : 0);
+}
+
+static inline void late_writes_warn_of_query(const char *xid, const char *branch)
+{
+    static atomic_flag has_warned = ATOMIC_FLAG_INIT;
+    warning_print_once(&has_warned, xid, branch,
+                       "the program has ended the transaction by itself and then run a query; if that has "
+                       "called a function that writes, the write has stayed");
 }
 
 #endif /* GUARD_LATE_WRITES_H */

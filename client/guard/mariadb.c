@@ -625,7 +625,7 @@ int assent_guard_mariadb_run(struct st_mysql *conn, const struct assent_guard_ca
     my_bool was = set_reconnect(conn, 0);
     int rc = assent_guard_run(&store, execute_statement, &m, call, work, data, result);
     if (m.has_kept_writes) /* they may be a log that is meant to stay */
-        warning_print_once(&has_warned, call, KEPT_WRITES_MESSAGE);
+        warning_print_once(&has_warned, call->gid, call->branch, KEPT_WRITES_MESSAGE);
     if (m.suspends_autocommit)
         restore_autocommit(conn, rc == ASSENT_OK && result->verdict <= ASSENT_GUARD_EMPTY);
     (void)set_reconnect(conn, was);

@@ -384,6 +384,7 @@ static int execute_statement(void *db, const char *sql, struct assent_guard_resu
 
 struct watched_work {
     PGconn *conn;
+    const struct assent_guard_call *call;
     assent_guard_work_cb work;
     void *data;
 };
@@ -396,7 +397,10 @@ static int watch_work(void *data, struct assent_guard_result *result)
     if (!late_writes_watch_connection(watched->conn))
         return ASSENT_NOMEM;
     const int rc = watched->work(watched->data, result);
-    if (!late_writes_have_stayed(watched->conn))
+    const unsigned committed = late_writes_get_committed(watched->conn);
+    if (committed == LATE_WRITES_QUERY)
+        late_writes_warn_of_query(watched->call->gid, watched->call->branch);
+    if ((committed & LATE_WRITES_WRITE) == 0)
         return rc;
     if (PQtransactionStatus(watched->conn) != PQTRANS_IDLE)
         pq_rollback(watched->conn);
@@ -407,7 +411,7 @@ static int watch_work(void *data, struct assent_guard_result *result)
 int assent_guard_pq_run(struct pg_conn *conn, const struct assent_guard_call *call, assent_guard_work_cb work,
                         void *data, struct assent_guard_result *result)
 {
-    struct watched_work watched = {conn, work, data};
+    struct watched_work watched = {conn, call, work, data};
     return assent_guard_run(&store, execute_statement, conn, call, watch_work, &watched, result);
 }
 

@@ -251,7 +251,7 @@ static int verdict_of(const struct assent_guard_call *call, const char *word,
     static atomic_flag has_warned = ATOMIC_FLAG_INIT;
     if (strcmp(word, "FALSE") == 0) { /* it may mean "refused", or "nothing to do" */
         if (assent_guard_class_of(call->op) == ASSENT_GUARD_CLASS_TRY || strcmp(call->op, "msg") == 0)
-            warning_print_once(&has_warned, call,
+            warning_print_once(&has_warned, call->gid, call->branch,
                                "the effect has returned false, which counts as success: return 'FAILURE' to "
                                "refuse, or nothing to succeed");
         word = "RUN";

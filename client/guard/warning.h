@@ -5,14 +5,11 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
-#include "assent/guard.h"
-
-static inline void warning_print_once(atomic_flag *has_warned, const struct assent_guard_call *call,
+static inline void warning_print_once(atomic_flag *has_warned, const char *xid, const char *branch,
                                       const char *message)
 {
     if (!atomic_flag_test_and_set(has_warned))
-        (void)fprintf(stderr, "assent-guard: %s of branch %s of %s: %s\n", call->op, call->branch, call->gid,
-                      message);
+        (void)fprintf(stderr, "assent: transaction %s, branch %s: %s\n", xid, branch, message);
 }
 
 #endif /* GUARD_WARNING_H */

@@ -259,7 +259,7 @@ static int row_failed(struct xa_branch *b, int rc)
 static int roll_back(struct xa_branch *b)
 {
     PGresult *answer;
-    const bool has_late_writes = late_writes_have_stayed(b->conn);
+    const unsigned committed = late_writes_get_committed(b->conn);
     const bool is_idle = PQtransactionStatus(b->conn) == PQTRANS_IDLE;
     const bool is_same_session = PQbackendPID(b->conn) == b->backend; /* a lost one has rolled back */
     if (is_idle && b->is_ending)
@@ -272,8 +272,10 @@ static int roll_back(struct xa_branch *b)
     else if (rc != ASSENT_OK && PQstatus(b->conn) == CONNECTION_OK &&
              PQtransactionStatus(b->conn) != PQTRANS_IDLE)
         (void)shutdown(PQsocket(b->conn), SHUT_RDWR);
-    if (has_late_writes && rc != ASSENT_CORRUPT)
+    if ((committed & LATE_WRITES_WRITE) != 0 && rc != ASSENT_CORRUPT)
         rc = refused(b, ASSENT_CORRUPT, ENDED_EARLY ", and its later writes have been committed");
+    else if (committed != 0 && rc != ASSENT_CORRUPT)
+        late_writes_warn_of_query(b->name.gid, prepared_bqual(&b->name));
     PQclear(answer);
     return rc;
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/servers/guard_server.h"
 #include "guard_sql.h"
@@ -225,6 +226,56 @@ static void a_table_that_hides_another_causes_a_warning(void **state)
     PQfinish(conn);
 }
 
+struct refusing_work {
+    PGconn *conn;
+    const char *sql;
+};
+
+static int run_and_refuse(void *data, struct assent_guard_result *result)
+{
+    const struct refusing_work *work = data;
+    exec_pq(work->conn, work->sql);
+    result->verdict = ASSENT_GUARD_REFUSED;
+    return ASSENT_OK;
+}
+
+static void a_query_after_a_rollback_causes_one_warning(void **state)
+{
+    static const struct {
+        const char *gid, *sql;
+        bool warns;
+    } rows[] = {{"query-0", "select note(); rollback", false},
+                {"query-1", "savepoint s; rollback to s; select note()", false},
+                {"query-2", "rollback; begin; select note()", false},
+                {"query-3", "rollback; select note()", true},
+                {"query-4", "rollback; select note()", false}};
+    (void)state;
+    struct assent_guard_result result;
+    PGconn *conn = connect_pq();
+    FILE *log = tmpfile();
+    const int own = dup(STDERR_FILENO);
+    assert_true(log != NULL && own >= 0);
+    assert_int_equal(create_pq(conn, NULL, NULL, &result), ASSENT_OK);
+    exec_pq(conn,
+            "create table notes (n int); "
+            "create function note() returns int language sql as 'insert into notes values (1) returning n'");
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct assent_guard_call call;
+        struct refusing_work work = {conn, rows[i].sql};
+        const off_t size = lseek(fileno(log), 0, SEEK_END);
+        assert_int_equal(assent_guard_call_init(&call, "tcc", rows[i].gid, "01", "try"), ASSENT_OK);
+        (void)dup2(fileno(log), STDERR_FILENO);
+        (void)run_pq(conn, &call, run_and_refuse, &work, &result);
+        (void)dup2(own, STDERR_FILENO);
+        assert_int_equal(result.verdict, ASSENT_GUARD_REFUSED);
+        assert_int_equal(lseek(fileno(log), 0, SEEK_END) > size, rows[i].warns);
+    }
+    assert_int_equal(number_pq(conn, "select count(*) from notes"), 2);
+    (void)close(own);
+    (void)fclose(log);
+    PQfinish(conn);
+}
+
 int main(void)
 {
     const struct guard_sql pq = {
@@ -252,8 +303,11 @@ int main(void)
                                        cmocka_unit_test(the_commit_is_not_asynchronous),
                                        cmocka_unit_test(ids_do_not_depend_on_the_encoding_of_the_connection),
                                        cmocka_unit_test(a_table_that_hides_another_causes_a_warning)};
+    /* Before any other test has caused the warning. */
+    const struct CMUnitTest first[] = {cmocka_unit_test(a_query_after_a_rollback_causes_one_warning)};
     guard_server_start(&server, GUARD_SERVER_POSTGRESQL);
-    int failures = guard_sql_run(&pq);
+    int failures = cmocka_run_group_tests(first, NULL, NULL);
+    failures += guard_sql_run(&pq);
     failures += cmocka_run_group_tests(tests, NULL, NULL);
     guard_server_stop(&server);
     return failures;
