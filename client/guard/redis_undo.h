@@ -11,8 +11,8 @@
 #ifndef GUARD_REDIS_UNDO_H
 #define GUARD_REDIS_UNDO_H
 
-/* It ends with the first line of the function `effect`.  In `writes`, the command that reads the cells follows
- * those that write them; a table would have to be built for each call. */
+/* It ends with the first line of the function `effect`.  In `writes`, the command that reads the cells
+ * follows those that write them; a table would have to be built for each call. */
 #define EFFECT_SCRIPT                                                                                        \
     "local cells, others = {}, {}\n"                                                                         \
     "local writes = [[ SET SETNX SETEX PSETEX GETSET GETDEL INCR INCRBY INCRBYFLOAT DECR DECRBY :GET\n"      \

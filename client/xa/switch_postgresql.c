@@ -27,8 +27,8 @@ static int pq_get_socket(void *conn)
     return PQsocket(conn);
 }
 
-/* A physical copy has the identity of its original, as a promoted standby has.  But only the standby takes over
- * the configured address, which may be a list. */
+/* A physical copy has the identity of its original, as a promoted standby has.  But only the standby takes
+ * over the configured address, which may be a list. */
 static void pq_locate(void *conn, char out[XA_LOCATION_BYTES])
 {
     static const char *const keywords[] = {"host", "hostaddr", "port"};
