@@ -27,6 +27,7 @@ import java.util.logging.Level;
 import java.util.logging.Logger;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.MethodSource;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
@@ -220,6 +221,30 @@ class GuardTest {
             assertTrue(assertThrows(SQLException.class, () -> guard.consumeMessage("credits", name -> "aria", NOTHING))
                     .getMessage().contains("an engine without transactions"));
             statement.execute("drop database myisam");
+        }
+    }
+
+    @ParameterizedTest
+    @CsvSource({"1, engine = InnoDB, ''", "2, drop primary key, lacks its primary key", "3, engine = MEMORY, without transactions"})
+    void aTableBehindAViewIsProbed(int number, String change, String error) throws Exception {
+        try (Connection connection = DriverManager.getConnection(World.MARIADB + "?connectTimeout=9001" + number, "root", "");
+                Statement statement = connection.createStatement()) { // each URL is checked once
+            statement.execute("create or replace database hidden");
+            connection.setCatalog("hidden");
+            statement.execute(GuardRows.createTableSql(connection).replace("assent_branch", "real_rows"));
+            statement.execute("alter table real_rows " + change);
+            statement.execute("create view assent_branch as select * from real_rows");
+            Guard guard = Guard.unsigned(new SingleConnectionDataSource(connection, true));
+            if (error.isEmpty()) {
+                assertTrue(guard.consumeMessage("credits", name -> "viewed", NOTHING));
+                assertFalse(guard.consumeMessage("credits", name -> "viewed", NOTHING));
+            } else {
+                for (int attempt = 0; attempt < 2; attempt++) {
+                    assertTrue(assertThrows(SQLException.class, () -> guard.consumeMessage("credits", name -> "viewed", NOTHING))
+                            .getMessage().contains(error));
+                }
+            }
+            statement.execute("drop database hidden");
         }
     }
 

@@ -58,6 +58,10 @@ final class GuardRows {
     private static final Pattern ENGINE_WITHOUT_TRANSACTIONS =
             Pattern.compile("\\n\\) ENGINE=(?:MyISAM|MRG_|Aria|MEMORY|BLACKHOLE)");
     private static final int TABLE_ACCESS_DENIED = 1142;
+    private static final String LACKS_KEY =
+            "the table assent_branch lacks its primary key (xid, branch), as after a copy or partitioning by time: add it";
+    private static final String LACKS_TRANSACTIONS = "the table assent_branch has an engine without transactions, so a failed "
+            + "call would keep its row: convert it to InnoDB";
 
     /** {@code found} is false if the row did not exist before this call. {@code next} was read with it, or is null. */
     private record Row(int state, long token, boolean found, Row next) {
@@ -75,6 +79,8 @@ final class GuardRows {
     /** The branch's state and largest token, wherever they are kept. */
     private Row row;
     private boolean shared;
+    /** The table's definition is hidden. */
+    private boolean needsProbe;
     /** The factor of the state that the verdict {@code RUN} writes. */
     private int sign = 1;
     /** The role before the effect, or null unless the database is among the {@link #ROLE_SWITCHERS}. */
@@ -330,8 +336,33 @@ final class GuardRows {
             return execute(INSERT + OR_LOCK + ", " + DURABLE, state, token, key, call.branch());
         }
         // To read a new row that begins a page would also lock the gap before it.
-        return run(PreparedStatement::getUpdateCount, UPSERT, state, token, key, call.branch()) == 1
-                ? new Row(state, token, false, null) : select(key, "calls");
+        if (run(PreparedStatement::getUpdateCount, UPSERT, state, token, key, call.branch()) != 1) {
+            return select(key, "calls");
+        }
+        if (needsProbe) {
+            probeTable(key, state, token);
+        }
+        return new Row(state, token, false, null);
+    }
+
+    /** A repetition must meet the row that has just been inserted, and a rollback must undo that repetition. */
+    private void probeTable(String key, int state, long token) throws SQLException {
+        execute("savepoint assent_probe");
+        if (run(PreparedStatement::getUpdateCount, UPSERT, state, token, key, call.branch()) == 1) {
+            throw new SQLException(LACKS_KEY);
+        }
+        execute("rollback to savepoint assent_probe");
+        if (select(key, "calls").found) {
+            SQLException defect = new SQLException(LACKS_TRANSACTIONS);
+            try {
+                execute("delete from assent_branch where xid = ? and branch = ?", key, call.branch());
+            } catch (SQLException e) { // the account may lack the privilege
+                defect.addSuppressed(e);
+            }
+            throw defect;
+        }
+        needsProbe = false;
+        CHECKED_DATABASES.add(hashDatabase());
     }
 
     /** Null for a view. On MySQL, SHOW INDEX and information_schema would take the snapshot before the row is locked. */
@@ -357,12 +388,10 @@ final class GuardRows {
 
     /** Without a key, MySQL's upsert always inserts, so that every repetition would count as the first call. */
     private static void checkDefinition(String definition) throws SQLException {
-        if (definition != null && ENGINE_WITHOUT_TRANSACTIONS.matcher(definition).find()) {
-            throw new SQLException("the table assent_branch has an engine without transactions, so a failed call would keep its "
-                    + "row: convert it to InnoDB");
-        } else if (definition != null && !hasKey(definition)) {
-            throw new SQLException("the table assent_branch lacks its primary key (xid, branch), as after a copy or "
-                    + "partitioning by time: add it");
+        if (ENGINE_WITHOUT_TRANSACTIONS.matcher(definition).find()) {
+            throw new SQLException(LACKS_TRANSACTIONS);
+        } else if (!hasKey(definition)) {
+            throw new SQLException(LACKS_KEY);
         }
     }
 
@@ -378,9 +407,15 @@ final class GuardRows {
             }
         } else {
             Replays.check(connection.getMetaData().getURL());
-            checkDefinition(readDefinition());
+            String definition = readDefinition();
+            if (definition != null) {
+                checkDefinition(definition);
+            }
+            needsProbe = definition == null || !definition.contains("\n) ENGINE="); // MySQL's mode ANSI hides it
         }
-        CHECKED_DATABASES.add(database);
+        if (!needsProbe) {
+            CHECKED_DATABASES.add(database);
+        }
     }
 
     private Row select(String key, String calls) throws SQLException {
