@@ -69,7 +69,7 @@ final class LockWatch implements AutoCloseable {
     private final boolean isStep;
     private final CountDownLatch ended = new CountDownLatch(1);
     private final Future<?> timer;
-    private final WaitReport report;
+    private WaitReport report;
     private XAConnection link;
     private Connection probe;
     /** MariaDB: the blocking transactions of the last poll, and the branches that have been prepared as long as they. */
@@ -81,7 +81,6 @@ final class LockWatch implements AutoCloseable {
         LocalStep step = own.step();
         Completion completion = request == null ? own : request.completion;
         this.client = jta.client();
-        this.report = new WaitReport(client);
         this.database = database;
         this.lease = lease;
         this.xid = step != null && request == null ? (step.caller().completion.simulation() == null ? step.owner() : null)
@@ -104,6 +103,7 @@ final class LockWatch implements AutoCloseable {
     }
 
     private void watch() {
+        report = new WaitReport(client);
         try {
             String cause = null;
             try {
