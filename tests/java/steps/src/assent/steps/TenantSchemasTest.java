@@ -13,13 +13,22 @@ import assent.spring.steps.StepTester;
 import assent.spring.steps.TccStep;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.Proxy;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.UUID;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.function.Consumer;
+import java.util.logging.Level;
+import java.util.logging.Logger;
 import javax.sql.DataSource;
 import org.hibernate.Session;
+import org.hibernate.context.spi.CurrentTenantIdentifierResolver;
+import org.hibernate.engine.jdbc.connections.spi.MultiTenantConnectionProvider;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -28,7 +37,11 @@ import org.springframework.core.SpringVersion;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
+import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.orm.jpa.vendor.HibernateJpaVendorAdapter;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.support.TransactionTemplate;
 
 /** Steps behind a data source that chooses a tenant's schema. */
 class TenantSchemasTest {
@@ -88,6 +101,89 @@ class TenantSchemasTest {
         String name = "tenant_" + UUID.randomUUID().toString().substring(0, 8);
         Service.connect(url).execute("create schema " + name);
         return name;
+    }
+
+    /** The signatures of these interfaces differ between the versions of Hibernate. */
+    private static Object implement(Class<?> type, InvocationHandler handler) {
+        return Proxy.newProxyInstance(type.getClassLoader(), new Class<?>[] {type}, (self, method, args) -> {
+            if (method.getDeclaringClass() == Object.class) {
+                return method.invoke(handler, args);
+            }
+            return method.isDefault() ? InvocationHandler.invokeDefault(self, method, args)
+                    : method.getReturnType() == boolean.class ? false : handler.invoke(self, method, args);
+        });
+    }
+
+    /** Its provider chooses a schema in SQL. Its resolver throws without a tenant. */
+    private static EntityManagerFactory createUnit(DataSource pool, String choice) {
+        Object provider = implement(MultiTenantConnectionProvider.class, (self, method, args) -> {
+            if (method.getName().startsWith("release")) {
+                ((Connection) args[args.length - 1]).close();
+                return null;
+            }
+            Connection connection = pool.getConnection();
+            if (args != null) {
+                connection.createStatement().execute(choice + args[0]);
+            }
+            return connection;
+        });
+        LocalContainerEntityManagerFactoryBean unit = new LocalContainerEntityManagerFactoryBean();
+        unit.setJtaDataSource(pool);
+        unit.setPackagesToScan("assent.none");
+        unit.setJpaVendorAdapter(new HibernateJpaVendorAdapter());
+        unit.setJpaPropertyMap(Map.of("hibernate.multi_tenant_connection_provider", provider,
+                "hibernate.tenant_identifier_resolver",
+                implement(CurrentTenantIdentifierResolver.class, (self, method, args) -> TENANT.get().strip())));
+        unit.afterPropertiesSet();
+        return unit.getObject();
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void aTenantsTableIsReportedIfATransactionWithoutHibernateMissesIt(boolean isPostgresql) throws Exception {
+        String url = isPostgresql ? POSTGRESQL : MARIADB;
+        String home = isPostgresql ? "public" : "bank";
+        String choice = isPostgresql ? "set search_path = " : "use ";
+        String tenant = createSchema(url);
+        for (String table : List.of("rope", "tent", "stove", "registry", tenant + ".rope", tenant + ".tent", tenant + ".stove")) {
+            Service.connect(url).execute("create table " + table + " as select 10 as n");
+        }
+        List<String> warnings = new CopyOnWriteArrayList<>();
+        Logger log = Logger.getLogger("assent.jta");
+        try (ConfigurableApplicationContext context = DeclarationTest.start(c -> { }, "spring.datasource.url=" + url);
+                EntityManagerFactory unit = createUnit(context.getBean(DataSource.class), choice)) {
+            log.setLevel(Level.WARNING);
+            log.setFilter(entry -> !warnings.add("" + entry.getParameters()[0]));
+            JdbcTemplate jdbc = new JdbcTemplate(context.getBean(DataSource.class));
+            TransactionTemplate template = new TransactionTemplate(context.getBean(PlatformTransactionManager.class));
+            Consumer<String> run = script -> template.executeWithoutResult(
+                    status -> List.of(script.split(";")).forEach(jdbc::execute));
+            run.accept("update rope set n = 1");
+            TENANT.set(home);
+            run.accept("update rope set n = 2");
+            TENANT.set(tenant);
+            run.accept("update tent set n = 3");
+            Service.await("the warning", () -> !warnings.isEmpty());
+            run.accept("update registry set n = 4; select n as rope from registry; update " + home + ".rope set n = 5");
+            run.accept(choice + tenant + "; update rope set n = 6");
+            jdbc.execute("update rope set n = 7"); // JpaTransactionManager has no effect without a transaction either
+            if (isPostgresql) {
+                jdbc.execute("create function enter(text) returns text return set_config('search_path', $1, true)");
+                run.accept("select enter('" + tenant + "'); update rope set n = 8");
+            }
+            template.executeWithoutResult(status -> {
+                SharedEntityManagerCreator.createSharedEntityManager(unit).createNativeQuery("select 1").getResultList();
+                jdbc.execute("update rope set n = 9");
+            });
+            run.accept("select * from registry join stove on 1 = 1; update tent set n = 3");
+            assertEquals(List.of("tent", "stove"), warnings.stream()
+                    .map(warning -> warning.replaceFirst(".* the table (\\w+) in the login's.*", "$1")).toList());
+        } finally {
+            log.setFilter(null);
+            log.setLevel(null);
+            TENANT.remove();
+            Service.connect(url).execute("drop schema " + tenant + (isPostgresql ? " cascade" : ""));
+        }
     }
 
     /** As with a provider for tenants, whose type differs between the versions, Hibernate calls the code that chooses it. */

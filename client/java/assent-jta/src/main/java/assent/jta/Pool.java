@@ -132,6 +132,7 @@ final class Pool {
         /** The application's connection that has chosen the current schema or catalog, or null. */
         private Connection schemaHandle;
         private boolean hadSchema;
+        private boolean mayMissTenant = true;
         private String role;
         private boolean votedAsAt;
         private String database;
@@ -212,6 +213,7 @@ final class Pool {
                     writeWatch.startCounting();
                 }
                 if (!voting && OwnSql.find() != OwnSql.GUARD) {
+                    checkTenant(sql);
                     stepChecks.prepareStatement(sql);
                 }
                 Object result = execution.run();
@@ -284,6 +286,13 @@ final class Pool {
                         + "first use. If it is meant for the tenant, give it a data source that chooses the schema");
             }
             hadSchema |= schemaHandle != null;
+        }
+
+        private void checkTenant(String sql) throws SQLException {
+            if (mayMissTenant && resource.tenantTables.hasProvider() && !mayHaveChangedSchema() && OwnSql.find() == null) {
+                mayMissTenant = resource.tenantTables.checkStatement(UnseenWrites.listWords(sql), session.driver,
+                        session.findInitialSchema(), jta.doubtPolicy());
+            }
         }
 
         /** Another pool would have reset the connection when it was closed. */

@@ -2,6 +2,7 @@ package assent.jta;
 
 import assent.client.AssentClient;
 import assent.client.AssentException;
+import assent.jta.internal.TenantTables;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.MissingNode;
 import java.util.List;
@@ -28,6 +29,7 @@ final class Resource {
     final Map<String, List<Pattern>> primaryKeys = new ConcurrentHashMap<>();
     /** Those that are in use. */
     final Set<Pool.Lease> leases = ConcurrentHashMap.newKeySet();
+    final TenantTables tenantTables;
     private final AssentClient client;
     private final String name;
     private final Connector connector;
@@ -55,6 +57,7 @@ final class Resource {
         if (!name.matches("[A-Za-z0-9._-]{1,64}")) {
             throw new IllegalArgumentException("resource '" + name + "': expected up to 64 letters, digits and ._-");
         }
+        this.tenantTables = new TenantTables(name, AssentJta.daemons("tenants"));
         this.client = client;
         this.name = name;
         this.connector = connector;

@@ -11,6 +11,7 @@ import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.LatestReads;
 import assent.jta.internal.ServerWrites;
 import assent.jta.internal.StatementWatch;
+import assent.jta.internal.TenantTables;
 import assent.jta.internal.WriteRule;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -185,6 +186,11 @@ final class Session implements InvocationHandler {
         return schemas;
     }
 
+    /** The first of those, or at MariaDB and MySQL the database; or null. */
+    String findInitialSchema() throws SQLException {
+        return schemas == null ? catalog : (String) Arrays.stream((Object[]) schemas.getArray()).findFirst().orElse(null);
+    }
+
     /** Whether the borrower has run a statement, or has had access to the driver's connection. */
     boolean isUsed() {
         return used;
@@ -311,6 +317,8 @@ final class Session implements InvocationHandler {
             return self == args[0];
         } else if (args != null && args[0] == AssentJta.class) {
             return name.equals("unwrap") ? jta : Boolean.TRUE;
+        } else if (args != null && args[0] == TenantTables.class) {
+            return name.equals("unwrap") ? resource.tenantTables : Boolean.TRUE;
         } else if (deferredAutoCommit != null && name.endsWith("etAutoCommit")) {
             deferredAutoCommit = args == null ? deferredAutoCommit : (Boolean) args[0];
             return deferredAutoCommit;

@@ -4,6 +4,7 @@ import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.OpenManagers;
+import assent.jta.internal.TenantTables;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
@@ -66,8 +67,8 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
     public void integrate(Metadata metadata, BootstrapContext context, SessionFactoryImplementor factory) {
         ServiceRegistry services = context.getServiceRegistry();
         Map<String, Object> settings = services.getService(ConfigurationService.class).getSettings();
-        AssentJta jta = settings.get(TENANT_PROVIDER) != null && !OpenManagers.list().isEmpty() ? findTenantManager(services)
-                : findManager(settings);
+        AssentJta jta = settings.get(TENANT_PROVIDER) != null && !OpenManagers.list().isEmpty()
+                ? watchTenants(services, factory) : findManager(settings);
         if (jta == null) {
             return;
         }
@@ -200,13 +201,17 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
         return null;
     }
 
-    /** Only a connection shows the pool behind a provider for tenants. A provider may be unable to lend one at the start. */
-    private static AssentJta findTenantManager(ServiceRegistry services) {
+    /** Returns the manager of a provider's pool, which only a connection shows. It may be unable to lend one at the start. */
+    private static AssentJta watchTenants(ServiceRegistry services, SessionFactoryImplementor factory) {
         try {
             MultiTenantConnectionProvider<?> provider = services.getService(MultiTenantConnectionProvider.class);
             Connection connection = provider.getAnyConnection();
             try {
-                return OpenManagers.findOwner(connection);
+                AssentJta jta = OpenManagers.findOwner(connection);
+                if (jta != null) {
+                    connection.unwrap(TenantTables.class).setProvider(new TenantProvider(factory, provider));
+                }
+                return jta;
             } finally {
                 provider.releaseAnyConnection(connection);
             }
