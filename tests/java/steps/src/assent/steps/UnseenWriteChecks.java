@@ -5,6 +5,7 @@ import static assent.steps.Service.readBalance;
 import static assent.steps.Shop.store;
 import static assent.steps.StepsTest.assertRefused;
 import static assent.steps.StepsTest.collectWarnings;
+import static org.junit.jupiter.api.Assertions.assertAll;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -12,6 +13,8 @@ import assent.jta.AssentPropagation;
 import assent.jta.AssentPropagation.UnseenWritePolicy;
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
+import jakarta.persistence.EntityManagerFactory;
+import jakarta.persistence.LockModeType;
 import java.lang.reflect.Proxy;
 import java.util.List;
 import java.util.Map;
@@ -22,6 +25,7 @@ import org.hibernate.cache.spi.support.DomainDataStorageAccess;
 import org.hibernate.cache.spi.support.RegionFactoryTemplate;
 import org.hibernate.cache.spi.support.StorageAccess;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -100,6 +104,61 @@ record UnseenWriteChecks(Service s, Service reader) {
         } finally {
             setPolicy(UnseenWritePolicy.WARN);
         }
+    }
+
+    /** A statement that locks a row by its key, and finds it, would have waited for any change of that row. */
+    void checkCart() {
+        Code locked = () -> take(openAccount(s.database), "select balance from account where id = ? for update");
+        Code entity = () -> s.run(true, () -> SharedEntityManagerCreator
+                .createSharedEntityManager(s.context.getBean(EntityManagerFactory.class))
+                .find(Shop.Account.class, openAccount(s.database), LockModeType.PESSIMISTIC_WRITE).balance++);
+        setPolicy(UnseenWritePolicy.REFUSE);
+        try {
+            s.run(true, () -> send(locked, locked, entity));
+            for (String query : List.of("from account where id = ?", "from account where id = ? and balance < 0 for update",
+                    "from account where id = ? and balance <= (select sum(balance) from account) for update",
+                    "from account a, account b where a.id = ? and b.id = a.id for update",
+                    ", abs(1) from account where id = ? for update")) {
+                assertAll(query, () -> assertRefused(CAUSE, () -> s.run(true,
+                        () -> send(locked, () -> take(openAccount(s.database), "select 1 " + query)))));
+            }
+        } finally {
+            setPolicy(UnseenWritePolicy.WARN);
+        }
+    }
+
+    private void take(int account, String query) {
+        s.jdbc().queryForList(query, account);
+        s.jdbc().update("update account set balance = balance - 1 where id = ?", account);
+    }
+
+    /** The failure of a request or a caller may follow from the row that it has missed. */
+    void checkFailures() {
+        int account = -openAccount(s.database);
+        Code insert = () -> s.jdbc().update("insert into account values (?, 0)", account);
+        Code read = () -> s.jdbc().queryForMap("select * from account where id = ?", account);
+        assertEquals(0, countHints(() -> send(insert, inMethod(() -> List.of().get(0)))));
+        assertEquals(1, countHints(() -> send(insert, inMethod(read))));
+        assertEquals(1, countHints(() -> {
+            send(insert);
+            read.run();
+        }));
+        if (s.database.startsWith("jdbc:postgresql")) { // InnoDB waits for the new row
+            Service.connect(s.database).batchUpdate("create table cart (id int primary key)",
+                    "create table cart_line (cart int references cart)");
+            assertEquals(1, countHints(() -> send(() -> s.jdbc().update("insert into cart values (1)"),
+                    inMethod(() -> s.jdbc().update("insert into cart_line values (1)")))));
+        }
+    }
+
+    /** The handler of exceptions reports success, so only a transactional method can fail a request. */
+    private Code inMethod(Code work) {
+        return () -> s.run(true, work);
+    }
+
+    private long countHints(Code work) {
+        return collectWarnings("assent.jta", "This may be", () -> assertRefused("", () -> s.run(true, work))).stream()
+                .filter(warning -> warning.contains(CAUSE)).count();
     }
 
     private void checkRefusals(Code write, Code read, int account, int other) {

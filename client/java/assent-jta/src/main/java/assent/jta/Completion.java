@@ -321,7 +321,10 @@ final class Completion {
         Map<Branch, Ending> endings = new HashMap<>();
         Branch escaped = null;
         for (Branch branch : branches) {
-            escaped = branch.lease != null && branch.lease.wasEndedByApplication() ? branch : escaped;
+            if (branch.lease != null) {
+                branch.lease.explainRollback();
+                escaped = branch.lease.wasEndedByApplication() ? branch : escaped;
+            }
             endings.put(branch, branch.finish(false));
             if (branch.error() == null && branch.lease != null && branch.lease.hasKeptChanges()) {
                 children.recordOutsideWrite(branch.resource.name() + " has kept changes to a table whose engine, such as MyISAM, "

@@ -247,6 +247,7 @@ final class Pool {
         private void noteStatement(String sql, Object result, SQLException error) throws SQLException {
             if (!voting && OwnSql.find() != OwnSql.GUARD) {
                 tables.noteStatement(sql, result);
+                tables.noteError(error);
                 stepChecks.noteStatement(sql, error);
             }
         }
@@ -533,6 +534,13 @@ final class Pool {
                 roleCheck.verify(resource.registration(), connection, role, database);
             } else if (session.isMysql()) {
                 identityCheck.verify(resource.registration(), connection, session.initialCatalog());
+            }
+        }
+
+        /** Before a rollback. A vote has reported the same. */
+        void explainRollback() {
+            if (!voting && !released) {
+                tables.explainRollback();
             }
         }
 

@@ -141,6 +141,7 @@ final class Session implements InvocationHandler {
                 searchPath = row.getString(2);
                 role = row.getString(3);
             }
+            driver.getCatalog(); // pgjdbc remembers it, and could not ask in a transaction that has failed
         } else if (isMysql()) {
             Replays.check(driver.getMetaData().getURL());
             try (Statement statement = driver.createStatement();

@@ -5,6 +5,7 @@ import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.StatementWatch;
+import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
@@ -17,6 +18,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
@@ -34,10 +36,15 @@ final class TableWatch {
             + "and not starts_with(relname, 'assent_') and (relkind = 'f' or not current_setting('track_counts')::bool "
             + "or relkind = 'r' and pg_stat_get_xact_tuples_inserted(c.oid) + pg_stat_get_xact_tuples_updated(c.oid) "
             + "+ pg_stat_get_xact_tuples_deleted(c.oid) > 0)";
+    private static final String WITHOUT_TRANSACTIONS = "select 1 from information_schema.tables join information_schema.engines "
+            + "using (engine) where table_schema = database() and table_name = ? and table_type = 'BASE TABLE' "
+            + "and transactions = 'NO'";
+    private static final String FOREIGN_KEY_VIOLATION = "23503";
     private static final Pattern TEMPORARY = Pattern.compile(Jdbc.LEADING + "(?:create|drop)\\s+(?:or\\s+replace\\s+)?temporary");
-    /** These two forms only spare a warning: such a statement waits for the lock of a row that it would otherwise miss. */
+    /** These two forms only spare a warning: such a write or locking query waits for a row that it would otherwise miss. */
     private static final Pattern PLAIN_INSERT = Pattern.compile(Jdbc.LEADING + "insert\\b(?!.*\\b(?:select|ignore)\\b)");
-    private static final Pattern SIMPLE_CHANGE = Pattern.compile(Jdbc.LEADING + "(?:update|delete\\s+from)\\s+"
+    private static final Pattern SIMPLE_CHANGE = Pattern.compile(Jdbc.LEADING
+            + "(?:update|(?:delete\\s+|select\\b(?!.*\\bselect\\b).*?\\b)from)\\s+"
             + "[`\"]?(\\w+)[`\"]?\\s(?!.*\\b(?:select|from|using|join|or)\\b).*?\\bwhere(\\s.*)");
 
     private static final Pattern LOCKS =
@@ -64,9 +71,9 @@ final class TableWatch {
     /** Null unless it is at MariaDB or MySQL. */
     private final WriteWatch writeWatch;
     /** The checksums of the writes that were hidden when a statement searched for rows. */
-    private final Set<String> missed = new HashSet<>();
-    /** The tables that it has used. MariaDB and MySQL add the words of those statements, for services that name tables. */
-    private final Set<String> words = new HashSet<>();
+    private final Set<String> missed = ConcurrentHashMap.newKeySet();
+    /** The words of those statements. They stand in for the tables where the server cannot list those. */
+    private final Set<String> words = ConcurrentHashMap.newKeySet();
     /** PostgreSQL: the same for the statements that search no rows themselves, and the tables that those name. */
     private final Set<String> missedByTriggers = new HashSet<>();
     private final Set<String> targets = new HashSet<>();
@@ -200,11 +207,10 @@ final class TableWatch {
             }
         }
         Set<String> hidden = unseen.listHidden(transaction);
-        if (!hidden.isEmpty() && !isPlainInsert(sql) && !StatementWatch.isControl(sql) && !changesRowByKey(sql, result)) {
+        if (!hidden.isEmpty() && !isPlainInsert(sql) && !StatementWatch.isControl(sql)
+                && !locksRowByKey(sql, result, takesLock)) {
             missed.addAll(hidden);
-            if (!session.isPostgresql()) {
-                words.addAll(UnseenWrites.listWords(sql));
-            }
+            words.addAll(UnseenWrites.listWords(sql));
         } else if (!hidden.isEmpty() && session.isPostgresql()) {
             Matcher target = Jdbc.TARGET.matcher(sql);
             if (target.lookingAt()) {
@@ -378,8 +384,29 @@ final class TableWatch {
     }
 
     private Set<String> listUsedNames() throws SQLException {
-        listTables(false).keySet().forEach(table -> words.add(removeSchema(table)));
-        return words;
+        Set<String> names = new HashSet<>(session.isPostgresql() ? Set.of() : words);
+        listTables(false).keySet().forEach(table -> names.add(removeSchema(table)));
+        return names;
+    }
+
+    /** PostgreSQL's message names the table in which a foreign key has found no row. */
+    void noteError(SQLException error) {
+        if (error != null && FOREIGN_KEY_VIOLATION.equals(error.getSQLState())) {
+            missed.addAll(unseen.listHidden(transaction));
+            words.addAll(UnseenWrites.listWords(error.getMessage()));
+        }
+    }
+
+    /** Call it before a rollback, on any thread. The application may have failed because it has missed a row. */
+    void explainRollback() {
+        try {
+            String table = missed.isEmpty() ? null : UnseenWrites.findHidden(missed, resource, session, words);
+            if (table != null) {
+                unseen.warnOfFailure(resource, table);
+            }
+        } catch (SQLException e) {
+            AssentJta.LOG.log(Level.DEBUG, "Cannot compare the tables of a failed transaction", e);
+        }
     }
 
     /** Call it after the application's last statement. It throws if a doubt is to be refused. */
@@ -388,7 +415,7 @@ final class TableWatch {
             missed.addAll(unseen.listHidden(transaction));
         }
         if (!missed.isEmpty() && !listUsedNames().isEmpty()) {
-            unseen.compare(missed, resource, session, words);
+            unseen.compare(missed, resource, session, listUsedNames());
         }
         List<String> indirect = missedByTriggers.isEmpty() ? List.of() : listTables(wrote).entrySet().stream()
                 .filter(Map.Entry::getValue).map(table -> removeSchema(table.getKey()))
@@ -454,11 +481,12 @@ final class TableWatch {
         return table.substring(table.lastIndexOf('.') + 1);
     }
 
-    private boolean changesRowByKey(String sql, Object result) throws SQLException {
+    private boolean locksRowByKey(String sql, Object result, boolean takesLock) throws SQLException {
         boolean foundRow = result instanceof int[] counts ? Arrays.stream(counts).allMatch(count -> count == 1)
+                : result instanceof ResultSet rows ? takesLock && !MAY_CALL.matcher(sql).find() && hasRow(rows)
                 : result instanceof Number count && count.longValue() == 1;
         Matcher change = SIMPLE_CHANGE.matcher(sql == null ? "" : sql);
-        if (!foundRow || !change.matches()) {
+        if (!foundRow || !change.matches() || takesLock && sql.substring(change.end(1), change.start(2)).contains(",")) {
             return false;
         }
         List<Pattern> key = resource.primaryKeys.get(change.group(1));
@@ -467,6 +495,11 @@ final class TableWatch {
             resource.primaryKeys.put(change.group(1), key);
         }
         return !key.isEmpty() && key.stream().allMatch(column -> column.matcher(change.group(2)).find());
+    }
+
+    /** With a fetch size, MySQL's driver does not know yet, and the connection admits no query for the key. */
+    private boolean hasRow(ResultSet rows) throws SQLException {
+        return (session.isPostgresql() || session.isMysql() && rows.getStatement().getFetchSize() == 0) && rows.isBeforeFirst();
     }
 
     /** For each column, the condition that compares it with one value. */

@@ -225,10 +225,18 @@ final class UnseenWrites {
     }
 
     void reportTable(Resource resource, String table) {
-        report("a statement uses " + (table.equals(ANY) ? "" : "the table " + table + " of ") + resource.name() + ", and cannot "
+        report(describeMiss(resource, table));
+    }
+
+    void warnOfFailure(Resource resource, String table) {
+        prepareWarning("a transaction rolls back, perhaps because " + describeMiss(resource, table)).run();
+    }
+
+    private static String describeMiss(Resource resource, String table) {
+        return "a statement uses " + (table.equals(ANY) ? "" : "the table " + table + " of ") + resource.name() + ", and cannot "
                 + "see what another part of its transaction has written there. Each request, each step and each method with "
                 + "REQUIRES_NEW or NOT_SUPPORTED has its own transaction in the database. Do work that depends on a write in the "
-                + "same request and transaction");
+                + "same request and transaction";
     }
 
     /** A joined request has written. */
