@@ -128,6 +128,15 @@ public class AssentAutoConfiguration {
         }
     }
 
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnClass(name = "org.flywaydb.core.Flyway")
+    static class Migrations {
+        @Bean
+        static FirstMigration assentFirstMigration() {
+            return new FirstMigration();
+        }
+    }
+
     /** Without pooled-jms this fails, rather than let messages silently bypass the transaction. */
     @Configuration(proxyBeanMethods = false)
     @Conditional(UsesJta.class)
