@@ -99,8 +99,7 @@ final class StepCallbacks {
             runner.jta.putResource(Overwrites.class, overwrites);
             long token = committed ? runner.compensations.prepareCallback(step, call, doubt) : 0;
             CurrentStep current = new CurrentStep(call.branch(), committed);
-            Object[] arguments = runner.json.decodeArguments(method, payload.path("arguments"),
-                    callback.method().getParameterCount());
+            Object[] arguments = runner.json.decodeArguments(method, payload, callback.method().getParameterCount());
             if (callback.takesResult() && committed) {
                 arguments[method.parameterKeys.size()] = runner.json.decodeResult(method, result);
             }

@@ -17,9 +17,11 @@ import com.fasterxml.jackson.databind.deser.DefaultDeserializationContext;
 import com.fasterxml.jackson.databind.json.JsonMapper;
 import com.fasterxml.jackson.databind.module.SimpleModule;
 import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Type;
+import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
@@ -34,6 +36,7 @@ final class StepJson {
 
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
     private final JsonMapper mapper;
+    private final HiddenSets hiddenSets;
 
     /** The application's own mapper is not used, because its settings serve its API and may change with that. */
     StepJson(List<Module> modules) {
@@ -49,6 +52,7 @@ final class StepJson {
                 .disable(SerializationFeature.WRITE_DATES_AS_TIMESTAMPS, SerializationFeature.FAIL_ON_EMPTY_BEANS)
                 .disable(JsonNodeFeature.STRIP_TRAILING_BIGDECIMAL_ZEROES)
                 .build();
+        hiddenSets = new HiddenSets(mapper);
     }
 
     ObjectNode createObject() {
@@ -87,17 +91,19 @@ final class StepJson {
         throw step.refuse(what + " is stored as JSON, from which no " + type.toCanonical() + " can be read: " + cause);
     }
 
-    /** {@code visitor} gets each of the application's objects among the arguments. */
+    /** Returns the beginning of a payload. {@code visitor} gets each of the application's objects among the arguments. */
     ObjectNode encodeArguments(StepMethod step, Object[] arguments, Consumer<Object> visitor) {
-        ObjectNode encoded = createObject();
+        ObjectNode payload = createObject();
+        ObjectNode encoded = payload.putObject("arguments");
         for (int i = 0; i < arguments.length; i++) {
             String key = step.parameterKeys.get(i);
-            encoded.set(key, encode(step, "argument " + key, step.parameterTypes.get(i), arguments[i], visitor));
+            encoded.set(key, encode(step, "argument " + key, step.parameterTypes.get(i), arguments[i], visitor,
+                    pointer -> payload.withObject("/sets").withArray("/" + key).add(pointer)));
         }
-        return encoded;
+        return payload;
     }
 
-    /** Call it after the step's method. {@code stored} is what {@link #encodeArguments} returned before it. */
+    /** Call it after the step's method. {@code stored} has the arguments as they were encoded before it. */
     void requireUnchanged(StepMethod step, Object[] arguments, JsonNode stored) {
         for (int i = 0; i < arguments.length; i++) {
             Object value = arguments[i];
@@ -117,11 +123,14 @@ final class StepJson {
 
     /** The cluster cannot tell a bare null from no result. */
     JsonNode encodeResult(StepMethod step, Object result) {
-        return createObject().set("value", encode(step, "result", step.resultType, result, ignored -> { }));
+        ObjectNode stored = createObject();
+        return stored.set("value", encode(step, "result", step.resultType, result, ignored -> { },
+                pointer -> stored.withArray("/sets").add(pointer)));
     }
 
     /** The array has {@code size} elements, of which the first are the stored arguments. */
-    Object[] decodeArguments(StepMethod step, JsonNode stored, int size) {
+    Object[] decodeArguments(StepMethod step, JsonNode payload, int size) {
+        JsonNode stored = payload.path("arguments");
         if (stored.size() != step.parameterKeys.size() || !step.parameterKeys.stream().allMatch(stored::has)) {
             throw new IllegalArgumentException("the step " + step.name + " now has the parameters " + step.parameterKeys
                     + ", but was called with " + stored.properties().stream().map(Map.Entry::getKey).toList());
@@ -129,7 +138,8 @@ final class StepJson {
         Object[] arguments = new Object[size];
         for (int i = 0; i < stored.size(); i++) {
             String key = step.parameterKeys.get(i);
-            arguments[i] = decode(step, "argument " + key, step.parameterTypes.get(i), stored.get(key));
+            arguments[i] = restore(step, "argument " + key, step.parameterTypes.get(i), stored.get(key),
+                    payload.path("sets").path(key));
         }
         return arguments;
     }
@@ -138,13 +148,18 @@ final class StepJson {
         if (!stored.has("value")) {
             throw new IllegalArgumentException("a callback of the step " + step.name + " takes its result, but none was stored");
         }
-        return decode(step, "result", step.resultType, stored.get("value"));
+        return restore(step, "result", step.resultType, stored.get("value"), stored.path("sets"));
     }
 
-    private JsonNode encode(StepMethod step, String what, Type type, Object value, Consumer<Object> visitor) {
+    /** {@code sets} gets the pointers of the {@link HiddenSets}. */
+    private JsonNode encode(StepMethod step, String what, Type type, Object value, Consumer<Object> visitor,
+            Consumer<String> sets) {
         JsonNode encoded;
-        try {
-            encoded = parse(mapper.writerFor(mapper.constructType(type)).writeValueAsBytes(value));
+        ByteArrayOutputStream text = new ByteArrayOutputStream();
+        try (HiddenSets.Generator generator = new HiddenSets.Generator(mapper.createGenerator(text))) {
+            mapper.writerFor(mapper.constructType(type)).writeValue(generator, value);
+            encoded = parse(text.toByteArray());
+            hiddenSets.selectPointers(type, encoded, generator.pointers).forEach(sets);
         } catch (IOException e) {
             throw new IllegalArgumentException("cannot write the " + what + " of the step " + step.name + " as JSON: "
                     + e.getMessage(), e);
@@ -163,6 +178,13 @@ final class StepJson {
                     + "annotations that hide or shorten it, or pass a record or list");
         }
         return encoded;
+    }
+
+    private Object restore(StepMethod step, String what, Type type, JsonNode stored, JsonNode sets) {
+        Set<String> pointers = new HashSet<>();
+        sets.forEach(pointer -> pointers.add(pointer.asText()));
+        Object value = pointers.isEmpty() ? null : hiddenSets.read(type, stored, pointers::contains);
+        return value != null ? value : decode(step, what, type, stored);
     }
 
     private Object decode(StepMethod step, String what, Type type, JsonNode stored) {

@@ -83,12 +83,12 @@ final class StepRunner {
             if (attempt == null) {
                 return runAlone(step, call);
             }
-            ObjectNode arguments = json.encodeArguments(method, call.getArguments(), argument -> {
+            ObjectNode payload = json.encodeArguments(method, call.getArguments(), argument -> {
                 if (BootClasses.HAS_JPA) {
                     StepEntities.refuseManaged(method, argument);
                 }
             });
-            ObjectNode payload = describeCall(step, attempt, arguments);
+            describeCall(step, attempt, payload);
             String registered = step.mayBeRouted() ? null : register(method, attempt, payload);
             Doubts.Call doubt = doubts.openStep(method, true);
             int isolation = method.isolation != ISOLATION_DEFAULT ? method.isolation : attempt.findIsolation(ISOLATION_DEFAULT);
@@ -106,7 +106,7 @@ final class StepRunner {
                 jta.putResource(StepMethod.class, method);
                 Object value = runMethod(method, attempt.branch(), call);
                 if (!jta.getRollbackOnly()) {
-                    json.requireUnchanged(method, call.getArguments(), arguments);
+                    json.requireUnchanged(method, call.getArguments(), payload.get("arguments"));
                     if (doubt.expectsChange() || method.cancel.takesResult() && !method.alwaysCompensates) {
                         transactions.inspectChanges(changes -> {
                             if (!transactions.mayHaveChangedSchema()) {
@@ -208,10 +208,9 @@ final class StepRunner {
         return result;
     }
 
-    private ObjectNode describeCall(BoundStep step, StepTransactions.Attempt attempt, ObjectNode arguments) {
+    private void describeCall(BoundStep step, StepTransactions.Attempt attempt, ObjectNode payload) {
         StepMethod method = step.method;
-        ObjectNode payload = json.createObject();
-        payload.put("confirms", method.confirm != null).set("arguments", arguments);
+        payload.put("confirms", method.confirm != null);
         settings.contexts().forEach((name, context) -> payload.withObject("/context").put(name, context.getter().get()));
         CallerLocale.store(payload);
         StepScope.Database database = scope.prepareDatabase(step);
@@ -222,7 +221,6 @@ final class StepRunner {
         if (attempt.findIsolation(ISOLATION_DEFAULT) != ISOLATION_DEFAULT) {
             payload.put("isolation", attempt.findIsolation(ISOLATION_DEFAULT));
         }
-        return payload;
     }
 
     /** Returns the xid of the outermost transaction. */
