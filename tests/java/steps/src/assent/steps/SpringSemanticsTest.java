@@ -223,6 +223,21 @@ class SpringSemanticsTest {
     }
 
     @Test
+    void theResultOfAStepShowsTheFlushedChangesOfItsCaller() {
+        int account = openAccount(POSTGRESQL);
+        assertWarns(s, null, () -> {
+            Shop.Account[] accounts = new Shop.Account[2];
+            s.run(true, () -> {
+                accounts[0] = s.stock.open(account, true);
+                accounts[1] = s.stock.load(account);
+                accounts[1].balance += 50;
+            });
+            assertEquals(List.of(accounts[1].balance, accounts[1].balance),
+                    List.of(accounts[0].balance, readBalance(POSTGRESQL, account)));
+        });
+    }
+
+    @Test
     void theResultOfAStepShowsTheChangesOfInnerSteps() {
         int account = openAccount(POSTGRESQL);
         int take = store(() -> s.stock.take(account, 20, Way.JPA));

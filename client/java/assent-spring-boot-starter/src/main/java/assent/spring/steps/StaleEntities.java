@@ -54,7 +54,11 @@ public final class StaleEntities {
         StaleEntities check = new StaleEntities(runner.jta, runner.transactions);
         for (EntityManagerFactory factory : beans.getBeansOfType(EntityManagerFactory.class).values()) {
             StoredRows.findListeners(factory).ifPresent(events -> {
-                events.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(event -> check.checkUpdate(event, factory));
+                events.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(event -> {
+                    check.checkUpdate(event, factory);
+                    check.updateResults(event);
+                    return false;
+                });
                 events.getEventListenerGroup(EventType.POST_LOAD).appendListener(event -> {
                     if (check.jta.isActive() && check.jta.getResource(Overwrites.class) instanceof Overwrites overwrites) {
                         noteLoad(event, overwrites.unlockedLoads);
@@ -133,10 +137,16 @@ public final class StaleEntities {
             caller.doubt.warn("it changes a " + event.getPersister().getEntityName() + " that its caller has loaded, and the "
                     + "caller's entity keeps the old values. Return what the caller needs");
         }
+    }
+
+    /** The results that the callers hold wait for the step's commit. */
+    private void updateResults(PreUpdateEvent event) {
         StepEntities.Returned own = event.getOldState() == null ? null : StepEntities.Returned.find(jta);
-        for (StepEntities.Returned each = own == null ? null : own.callers(); each != null; each = each.callers()) {
+        for (StepEntities.Returned each = own; each != null; each = each.callers()) {
             for (StepEntities.Value value : each.findValues(event.getEntity().getClass(), event.getId())) {
-                if (isChanged(event, value.field().getName())) {
+                if (each == own && isChanged(event, value.field().getName())) {
+                    value.copyFrom(event.getEntity());
+                } else if (isChanged(event, value.field().getName())) {
                     own.copies().add(() -> value.copyFrom(event.getEntity()));
                 }
             }
@@ -164,12 +174,11 @@ public final class StaleEntities {
                 && other.getPersistenceContextInternal().containsEntity(other.generateEntityKey(id, persister)));
     }
 
-    /** Returns false, which lets Hibernate proceed. */
-    private boolean checkUpdate(PreUpdateEvent event, EntityManagerFactory factory) {
+    private void checkUpdate(PreUpdateEvent event, EntityManagerFactory factory) {
         Object[] loaded = event.getOldState();
         checkCaller(event);
         if (!noteFirstWrite(event.getEntity()) || loaded == null) {
-            return false;
+            return;
         }
         EntityPersister persister = event.getPersister();
         SharedSessionContractImplementor session = StoredRows.findSession(event);
@@ -192,7 +201,6 @@ public final class StaleEntities {
             overwrites.recordLoss(persister.getEntityName(), id, () -> rows.readRow(persister, id, SharedEntityManagerCreator
                     .createSharedEntityManager(factory).unwrap(SharedSessionContractImplementor.class), true));
         }
-        return false;
     }
 
     /** Saving an entity that a step has returned copies all its old values onto the row as it is now. */
