@@ -50,6 +50,8 @@ import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.orm.jpa.persistenceunit.PersistenceManagedTypes;
 import org.springframework.orm.jpa.vendor.HibernateJpaVendorAdapter;
+import org.springframework.transaction.annotation.Propagation;
+import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.TransactionTemplate;
 
 /** The guard in an application that receives messages and has no servlet. */
@@ -309,6 +311,38 @@ class ListenerTest {
         } finally {
             Service.connect(Service.MARIADB).execute("drop table scratch");
         }
+    }
+
+    static class Declines {
+        @Transactional(noRollbackFor = ArithmeticException.class)
+        public void run(Runnable work) {
+            work.run();
+        }
+
+        @Transactional(noRollbackFor = ArithmeticException.class, propagation = Propagation.REQUIRES_NEW)
+        public void runApart(Runnable work) {
+            work.run();
+        }
+    }
+
+    @Test
+    void workThatNoRollbackForCannotKeepInAnEffectCausesAWarning() throws Exception {
+        int account = openAccount(POSTGRESQL);
+        try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Listener.class, Declines.class)
+                .web(WebApplicationType.NONE).run("--assent.nodes=" + Service.NODES, "--spring.datasource.url=" + POSTGRESQL)) {
+            Declines declines = context.getBean(Declines.class);
+            Runnable write = () -> context.getBean(JdbcTemplate.class).update(CREDIT, account);
+            Runnable fail = () -> Math.floorDiv(1, 0);
+            Runnable both = () -> List.of(write, fail).forEach(Runnable::run);
+            List<Runnable> effects = List.of(() -> declines.run(fail), () -> declines.runApart(both), () -> {
+                declines.run(write);
+                fail.run();
+            }, () -> declines.run(both));
+            assertEquals(List.of(false, false, false, true), effects.stream().map(effect -> collectWarnings("assent.spring",
+                    "This may be", () -> assertThrows(ArithmeticException.class, () -> context.getBean(Listener.class)
+                            .consume((connection, call) -> effect.run()))).toString().contains("has noRollbackFor")).toList());
+        }
+        assertEquals(1, Service.readBalance(POSTGRESQL, account));
     }
 
     @Test

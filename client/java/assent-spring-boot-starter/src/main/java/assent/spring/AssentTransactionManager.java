@@ -365,13 +365,17 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
                 @Override
                 public void afterCompletion(int outcome) {
                     if (outcome == STATUS_ROLLED_BACK) {
-                        jta.doubtPolicy().warn(DoubtfulWork.CHECKED_EXCEPTIONS, DoubtPolicy.Refusal.NEVER, method + " has "
-                                + "noRollbackFor, but its work rolls back with the joined request, step or effect that has "
-                                + "failed. Write what must stay in a method with REQUIRES_NEW");
+                        reportLostWork(jta.doubtPolicy(), method);
                     }
                 }
             });
         }
+    }
+
+    static void reportLostWork(DoubtPolicy doubts, String method) {
+        doubts.warn(DoubtfulWork.CHECKED_EXCEPTIONS, DoubtPolicy.Refusal.NEVER, method + " has noRollbackFor, but its work rolls "
+                + "back with the joined request, step or effect that has failed. Write what must stay in a method with "
+                + "REQUIRES_NEW");
     }
 
     /** An entity may have been changed only for display. {@code method} may be null. */

@@ -86,6 +86,11 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
             }
         }
         jta = beans.getBeanProvider(AssentJta.class).getIfUnique();
+        CommitRules.watch(beans, method -> {
+            if (!isInJta()) { // its manager reports that itself
+                unguardedWrites.guardedWork().noteKeptWork(method);
+            }
+        });
         if (jta != null || hasOutbox) {
             unguardedWrites.guardedWork().watchEntities();
         }

@@ -71,6 +71,8 @@ final class GuardedWork {
         /** The latest that has entered the guard and run. */
         private Call call;
         private boolean hasWritten;
+        /** A failed method whose {@code noRollbackFor} asks to keep the work so far, or null. */
+        private String keeper;
         private boolean isSuspended;
         private boolean hasLastCallback;
         /** Until that last callback. */
@@ -186,6 +188,9 @@ final class GuardedWork {
                 thread.checksLeft = 0; // the listener may record its failure
                 close();
             }
+            if (status == STATUS_ROLLED_BACK && keeper != null) {
+                AssentTransactionManager.reportLostWork(doubts, keeper);
+            }
         }
 
         private void close() {
@@ -237,6 +242,13 @@ final class GuardedWork {
     void watchEntities() {
         if (HAS_ENTITIES) {
             lostUpdates.start();
+        }
+    }
+
+    void noteKeptWork(String method) {
+        Work open = threads.get().findOpen();
+        if (open != null && open.isEffect && open.isCurrent() && (open.hasWritten || hasChangedEntities())) {
+            open.keeper = method;
         }
     }
 
