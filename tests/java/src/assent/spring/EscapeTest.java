@@ -59,6 +59,7 @@ import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.core.PreparedStatementCallback;
 import org.springframework.jdbc.core.StatementCallback;
 import org.springframework.jdbc.datasource.AbstractDriverBasedDataSource;
+import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
@@ -121,6 +122,16 @@ class EscapeTest {
     private void addDirectly(DataSource source) {
         try (Connection connection = source.getConnection()) {
             World.add(new SingleConnectionDataSource(connection, true), account, 1);
+        } catch (SQLException e) {
+            throw new IllegalStateException(e);
+        }
+    }
+
+    private static void leaveStatementOpen(DataSource source, String query) {
+        try (Connection connection = source.getConnection()) {
+            Statement statement = connection.createStatement();
+            statement.setFetchSize(1);
+            statement.executeQuery(query);
         } catch (SQLException e) {
             throw new IllegalStateException(e);
         }
@@ -305,7 +316,12 @@ class EscapeTest {
                 TransactionTemplate local = new TransactionTemplate(new JdbcTransactionManager(source));
                 JdbcTemplate streaming = new JdbcTemplate(source);
                 streaming.setFetchSize(1);
+                JdbcTemplate limited = new JdbcTemplate(source);
+                limited.setMaxRows(1);
                 for (Consumer<String> query : List.<Consumer<String>>of(sql::queryForList, streaming::queryForList,
+                        text -> limited.queryForList(text + " union all select 2"),
+                        text -> streaming.query(text + " union all select 2", rows -> null),
+                        text -> leaveStatementOpen(source, text),
                         text -> local.executeWithoutResult(status -> sql.queryForList(text)))) {
                     for (String text : List.of("select 1", call)) {
                         int start = output.getOut().length();
@@ -317,7 +333,7 @@ class EscapeTest {
                 }
             }
         }
-        assertEquals(refuses ? 0 : 6, World.balance(url, account));
+        assertEquals(refuses ? 0 : 12, World.balance(url, account));
     }
 
     @Test
@@ -489,6 +505,24 @@ class EscapeTest {
             }
         } finally {
             World.sql(MARIADB).execute("drop table plain");
+        }
+    }
+
+    @Test
+    void aPoolThatIsNotWatchedInABareTransactionCausesOneWarning(CapturedOutput output) throws Exception {
+        try (ConfigurableApplicationContext context = start(c -> c.registerBean("own", DataSource.class,
+                () -> new DriverManagerDataSource(POSTGRESQL, "assent", World.PASSWORD)))) {
+            AssentJta jta = context.getBean(AssentJta.class);
+            addDirectly(context.getBean("own", DataSource.class));
+            assertFalse(output.getAll().contains("bean 'own'"));
+            jta.begin();
+            try {
+                addDirectly(context.getBean("own", DataSource.class));
+                addDirectly(context.getBean("own", DataSource.class));
+            } finally {
+                jta.rollback();
+            }
+            assertEquals(2, output.getAll().split("bean 'own'").length);
         }
     }
 

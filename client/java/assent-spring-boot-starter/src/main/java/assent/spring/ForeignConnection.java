@@ -14,8 +14,10 @@ import java.lang.reflect.Proxy;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -31,6 +33,8 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
     /** It was taken within a transaction that does not cover it. Otherwise it may belong to a local manager. */
     private final boolean outside;
     private final RouteCheck routeCheck;
+    /** The pool would close these statements itself, without a check. */
+    private final Set<StatementWatch> streams = new HashSet<>();
     private boolean hasUncommittedWrite;
     private boolean hasFailed;
 
@@ -79,6 +83,9 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         if (call.equals("commit") && hasFailed && !outside && TransactionSynchronizationManager.isSynchronizationActive()) {
             LocalScope.find().checkCommit(target);
         }
+        if (call.equals("close") && !streams.isEmpty()) {
+            closeStreams();
+        }
         Object result = Jdbc.forward(target, method, args);
         if ((call.equals("setSavepoint") || call.equals("rollback")) && !outside
                 && TransactionSynchronizationManager.isSynchronizationActive()) {
@@ -113,6 +120,19 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         return routeCheck.protect((Framework.Tracked) self, statement, type, prepared);
     }
 
+    private void closeStreams() throws SQLException {
+        try {
+            for (StatementWatch stream : streams) {
+                stream.close();
+            }
+        } catch (SQLException e) {
+            target.close();
+            throw e;
+        } finally {
+            streams.clear();
+        }
+    }
+
     private void noteEnd(String call, Object[] args) {
         if (call.equals("commit") || call.equals("setAutoCommit") && (Boolean) args[0]) {
             pools.noteCommittedWrite(name);
@@ -140,6 +160,11 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         } catch (SQLException e) {
             hasFailed = true;
             throw e;
+        } finally {
+            if (watch.isStreaming()) {
+                streams.removeIf(earlier -> !earlier.isStreaming());
+                streams.add(watch);
+            }
         }
     }
 

@@ -171,8 +171,13 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         }
         // No program has a reason to cast a connection of HikariCP to its class, unlike that of a driver.
         boolean isHikari = connection.getClass().getName().startsWith("com.zaxxer.hikari.");
+        boolean isBare = !TransactionSynchronizationManager.isSynchronizationActive() && isInJta() && !isBeginningTransaction();
+        if (isBare && !isHikari && !connection.isWrapperFor(Framework.Tracked.class) && warnedOfQuery.add(name)) {
+            LOG.log(Level.WARNING, "A connection of the DataSource bean ''{0}'' takes no part in the JTA transaction, and its "
+                    + "writes commit by themselves. Use a pool of assent, or list the bean in assent.outside-datasources", name);
+        }
         boolean outside = TransactionSynchronizationManager.isSynchronizationActive()
-                ? isInJta() || GuardScope.isOpen() && !isGeneratingId() : isHikari && isInJta() && !isBeginningTransaction();
+                ? isInJta() || GuardScope.isOpen() && !isGeneratingId() : isBare && isHikari;
         boolean hasLocalManager = jta != null && jta.framework() instanceof SpringFramework spring && spring.hasLocalManager();
         hasLocalManager |= isHikari && isInLibraryTransaction();
         boolean mayHaveMessages = isHikari && (hasOutbox || CallThreads.isListener());

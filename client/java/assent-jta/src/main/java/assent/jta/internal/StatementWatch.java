@@ -38,6 +38,11 @@ public final class StatementWatch {
         return sql != null && CONTROL.matcher(sql).lookingAt();
     }
 
+    /** Whether a count of writes before or after it could change its result, or that of the next statement. */
+    public static boolean needsNeighbour(String sql) {
+        return NEEDS_NEIGHBOUR.matcher(sql).find();
+    }
+
     /**
      * Runs an {@code execute} method of the statement.
      *
@@ -63,7 +68,7 @@ public final class StatementWatch {
             return server.runReadOnly(execution, rule::refuseWrite);
         } else if (refuses && isWrite) {
             throw rule.refuseWrite(null);
-        } else if (server != null && isQuery && (server.isPostgresql() || !NEEDS_NEIGHBOUR.matcher(sql).find())) {
+        } else if (server != null && isQuery && (server.isPostgresql() || !needsNeighbour(sql))) {
             return observe(server, rule, failBranch, execution);
         }
         Object result;
@@ -80,6 +85,11 @@ public final class StatementWatch {
             rule.noteUncheckedQuery();
         }
         return result;
+    }
+
+    /** Whether only {@link #close} can tell if a query has written. */
+    public boolean isStreaming() {
+        return !streams.isEmpty();
     }
 
     /** Closes the statement, and returns null as a proxy does for that method. */
