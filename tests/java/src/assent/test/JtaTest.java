@@ -23,6 +23,7 @@ import jakarta.transaction.RollbackException;
 import jakarta.transaction.Status;
 import jakarta.transaction.Synchronization;
 import jakarta.transaction.SystemException;
+import java.net.URI;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
@@ -373,6 +374,40 @@ class JtaTest {
         assertEquals(balance, World.balance(url, row));
     }
 
+    @ParameterizedTest
+    @CsvSource({"a, after a commit, ROLLED_BACK HEURISTIC", "b, after b commit, COMMITTED"})
+    void theClusterAlsoLearnsOfAWriteToAForeignTableOrWithinAFunction(String writer, String lastCall, String status)
+            throws Exception {
+        AssentClient client = World.client(LONG_NAMESPACE);
+        open(client);
+        String name = "credit" + account;
+        String update = " set balance = balance + 1 where id = " + account;
+        if (writer.equals("a")) {
+            World.superuser().execute("""
+                    create extension if not exists postgres_fdw;
+                    create server %1$s foreign data wrapper postgres_fdw options (host '127.0.0.1', port '%2$d', dbname 'bank');
+                    create user mapping for assent server %1$s options (user 'assent', password_required 'off');
+                    create foreign table %1$s (id int, balance bigint) server %1$s options (table_name 'account');
+                    grant all on %1$s to assent""".formatted(name, URI.create(POSTGRESQL.substring(5)).getPort()));
+        } else {
+            World.sql(MARIADB).execute("create function " + name + "() returns int deterministic begin update account" + update
+                    + "; return 1; end");
+        }
+        String xid = begin();
+        new JdbcTemplate(writer.equals("a") ? a : b).execute(writer.equals("a") ? "update " + name + update
+                : "select " + name + "()");
+        onCall = call -> {
+            if (call.startsWith(lastCall)) {
+                onCall = later -> { };
+                throw new InternalError("the process stops here");
+            }
+        };
+        assertThrows(Throwable.class, jta::commit);
+        assertEquals(status, World.awaitEnd(client, xid));
+        assertEquals(1, World.balance(writer.equals("a") ? POSTGRESQL : MARIADB, account));
+        World.superuser().execute("drop server if exists " + name + " cascade");
+    }
+
     @Test
     void anOnlyWriterThatTheClusterKnowsMayDoWhatNoPreparedTransactionCan() throws Exception {
         AssentClient client = World.client(LONG_NAMESPACE);
@@ -383,7 +418,8 @@ class JtaTest {
         jta.commit();
         assertEquals("COMMITTED", World.awaitEnd(client, xid));
         xid = begin();
-        new JdbcTemplate(b).queryForList("select * from account");
+        new JdbcTemplate(b).execute("set @unused = 1");
+        new JdbcTemplate(b).queryForList("select abs(balance) from account");
         jta.commit();
         assertEquals("COMMITTED", World.awaitEnd(client, xid));
         assertFalse(calls.stream().anyMatch(call -> call.contains("prepare")), calls.toString());

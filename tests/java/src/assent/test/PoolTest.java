@@ -62,7 +62,8 @@ class PoolTest {
     static void createObjects() throws SQLException {
         Guard.unsigned(World.plain(POSTGRESQL)).createTable();
         Guard.unsigned(World.plain(MARIADB)).createTable();
-        World.superuser().execute("create extension postgres_fdw; create server far foreign data wrapper postgres_fdw options "
+        World.superuser().execute("create extension if not exists postgres_fdw; "
+                + "create server far foreign data wrapper postgres_fdw options "
                 + "(host '127.0.0.1', port '" + POSTGRESQL.replaceAll(".*:|/.*", "") + "', dbname 'bank'); "
                 + "create user mapping for assent server far options (user 'assent', password_required 'false'); "
                 + "grant usage on foreign server far to assent");

@@ -103,7 +103,8 @@ final class Branch {
 
     /** Of a writer. A branch at MariaDB or MySQL counts as one even if it has only read. */
     boolean seemsToWrite() {
-        return lease == null || !lease.countsAsWriter() || lease.tables().hasChangedRows() || lease.tables().hasCalledRoutine();
+        return lease == null || !lease.countsAsWriter() || lease.tables().hasChangedRows() || lease.tables().hasCalledRoutine()
+                || lease.hasHiddenWrite();
     }
 
     /** Whether the leader could find out how it has ended. */

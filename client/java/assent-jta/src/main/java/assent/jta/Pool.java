@@ -8,6 +8,7 @@ import assent.jta.internal.BulkInserts;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.ServerWrites;
+import assent.jta.internal.StatementWatch;
 import io.agroal.pool.ConnectionHandler;
 import io.agroal.pool.wrapper.ConnectionWrapper;
 import jakarta.transaction.SystemException;
@@ -38,6 +39,7 @@ final class Pool {
             + "current_setting('assent_at.xid', true) <> ''";
     private static final String VOTE = SETTINGS + ", pg_current_xact_id_if_assigned()::text, "
             + "current_setting('transaction_isolation'), " + WROTE_FOREIGN + ", current_user, current_database()";
+    private static final String NEW_ID = "select pg_current_xact_id()::text where not pg_is_in_recovery()";
     /** Deferred constraints may wait for locks, which the timeout can end only before the commit. */
     private static final String CHECK_CONSTRAINTS = "set constraints all immediate; ";
     /** A read-only transaction refuses the insert although it has no rows; the savepoint keeps that transaction alive. */
@@ -135,6 +137,7 @@ final class Pool {
         private boolean mayMissTenant = true;
         private String role;
         private boolean votedAsAt;
+        private boolean hasHiddenWrite;
         private String database;
         /** The application's statements have ended, and any further ones are this library's. */
         private boolean voting;
@@ -209,7 +212,8 @@ final class Pool {
             try (watch) {
                 if (writeWatch != null && !branch.id.isLocal() && completion.isNested()) {
                     writeWatch.noteStatement(sql);
-                } else if (writeWatch != null && branch.id.isLocal() && (needsReadOnlyVote() || savepoints.mayExist())) {
+                } else if (writeWatch != null && (branch.id.isLocal() ? needsReadOnlyVote() || savepoints.mayExist()
+                        : mayHideOnlyWrite(sql))) {
                     writeWatch.startCounting();
                 }
                 if (!voting && OwnSql.find() != OwnSql.GUARD) {
@@ -256,6 +260,18 @@ final class Pool {
         private boolean needsReadOnlyVote() {
             Completion completion = transaction.completion;
             return completion.spansServices() || completion.step() != null && completion.branches().get(0) != branch;
+        }
+
+        /** An only writer that the cluster knows must prepare, so the server counts the writes of a query's functions. */
+        private boolean mayHideOnlyWrite(String sql) {
+            return transaction.completion.isKnown() && !voting && !transaction.completion.spansServices()
+                    && !tables.hasChangedRows() && !Jdbc.startsWithWrite(sql) && TableWatch.mayCallFunction(sql)
+                    && !StatementWatch.needsNeighbour(sql);
+        }
+
+        /** After the vote: whether the server has counted a write that no statement shows. */
+        boolean hasHiddenWrite() {
+            return hasHiddenWrite;
         }
 
         /** Makes the transaction rollback-only, because the application may catch the exception that this returns. */
@@ -472,22 +488,23 @@ final class Pool {
             }
             boolean onlyRead = writeWatch != null && branch.id.isLocal() && needsReadOnlyVote() && writeWatch.hasOnlyRead();
             checkSavepoints();
-            if (!onlyRead && transaction.completion.isNested() && session.isMysql() && !tables.hasTemporaryTable()
-                    && session.hasIrreversibleChanges()) {
+            if (!onlyRead && transaction.completion.isNested() && session.isMysql() && tables.hasIrreversibleChanges()) {
                 String reason = "a table at " + resource.name() + " has no transactions, so no rollback undoes its changes";
                 jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, reason + ". Use InnoDB");
                 transaction.completion.children().recordOutsideWrite(reason);
             }
             if (countsAsWriter()) {
+                hasHiddenWrite = writeWatch != null && !branch.id.isLocal() && !transaction.completion.spansServices()
+                        && !tables.hasChangedRows() && writeWatch.hasCountedWrite();
                 return onlyRead ? Vote.READ : Vote.WROTE;
             }
             if (transaction.completion.branches().size() == 1 && !transaction.completion.spansServices()) {
                 boolean needsEvidence = transaction.completion.isKnown();
                 try (PreparedStatement statement = prepareVote(needsEvidence ? VOTE : SETTINGS)) {
-                    if (needsEvidence) {
-                        readVote(statement);
-                    } else {
+                    if (!needsEvidence) {
                         runVote(statement);
+                    } else if (readVote(statement) == Vote.WROTE && evidence.isEmpty()) { // only to foreign tables
+                        assignTransactionId();
                     }
                     return Vote.WROTE; // it commits in one phase even if it only read
                 }
@@ -515,6 +532,14 @@ final class Pool {
             }
             try (PreparedStatement statement = prepareVote(VOTE)) {
                 return readVote(statement);
+            }
+        }
+
+        private void assignTransactionId() throws SQLException {
+            try (PreparedStatement statement = session.driver.prepareStatement(NEW_ID)) {
+                for (ResultSet row = session.run(statement, statement::executeQuery); row.next();) {
+                    evidence.put("transaction", row.getString(1));
+                }
             }
         }
 

@@ -77,6 +77,8 @@ final class TableWatch {
     /** PostgreSQL: the same for the statements that search no rows themselves, and the tables that those name. */
     private final Set<String> missedByTriggers = new HashSet<>();
     private final Set<String> targets = new HashSet<>();
+    /** MariaDB and MySQL: those that the writes of a joined request name. */
+    private final Set<String> changedTables = new HashSet<>();
     private StepTransactions.Changes changes = new StepTransactions.Changes(0, 0, false, 0, false);
     private long statements;
     /** PostgreSQL's response since the last statement, or null. */
@@ -118,13 +120,28 @@ final class TableWatch {
         this.writeWatch = writeWatch;
     }
 
+    static boolean mayCallFunction(String sql) {
+        return sql != null && MAY_CALL.matcher(sql).find();
+    }
+
     static boolean isPlainInsert(String sql) {
         return sql != null && PLAIN_INSERT.matcher(sql).lookingAt();
     }
 
-    /** Whether it has created or dropped one, which the server reports like a change that no rollback undoes. */
-    boolean hasTemporaryTable() {
-        return hasTemporaryTable;
+    /** MariaDB and MySQL, in a joined request. The server reports the creation of a temporary table like such a change. */
+    boolean hasIrreversibleChanges() throws SQLException {
+        if (!hasTemporaryTable) {
+            return session.hasIrreversibleChanges();
+        }
+        try (PreparedStatement statement = session.driver.prepareStatement(WITHOUT_TRANSACTIONS)) {
+            for (String table : changedTables) {
+                statement.setString(1, table);
+                if (session.run(statement, statement::executeQuery).next()) {
+                    return true;
+                }
+            }
+        }
+        return false;
     }
 
     long countWrites() {
@@ -160,6 +177,10 @@ final class TableWatch {
                 && NOTIFY.matcher(sql).find();
         if (changes && transaction.completion.isNested()) {
             jta.framework().noteJoinedWrite();
+            Matcher target = Jdbc.TARGET.matcher(String.valueOf(sql));
+            if (session.isMysql() && target.lookingAt()) {
+                changedTables.add(target.group(2));
+            }
         }
         if (OwnSql.find() != null || unseen.findSuspendedRequest(transaction) != null && UnseenWrites.isAllocatingIds()) {
             return;

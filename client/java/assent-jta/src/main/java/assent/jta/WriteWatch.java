@@ -54,8 +54,13 @@ final class WriteWatch {
     }
 
     boolean hasWritten() throws SQLException {
-        wrote = wrote || baseline >= 0 && countWrites() != baseline;
+        wrote = wrote || hasCountedWrite();
         return wrote;
+    }
+
+    /** Unlike the estimate from a statement's result, this is false after a mere setting. */
+    boolean hasCountedWrite() throws SQLException {
+        return baseline >= 0 && countWrites() != baseline;
     }
 
     private long countWrites() throws SQLException {
