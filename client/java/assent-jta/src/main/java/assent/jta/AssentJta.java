@@ -208,6 +208,12 @@ public final class AssentJta
         }
     }
 
+    /** Not part of the API. Why the thread's transaction can only roll back; null if it can commit, or if there is none. */
+    public String explainRollbackOnly(String consequence) {
+        GlobalTransaction transaction = activeTransaction();
+        return transaction != null && transaction.isDoomed() ? transaction.refuseWork(consequence).getMessage() : null;
+    }
+
     /** Not part of the API. This exception is why the thread's transaction has been marked for rollback without a cause. */
     public void noteFirstFailure(Throwable cause) {
         requireTransaction().firstFailure = cause;

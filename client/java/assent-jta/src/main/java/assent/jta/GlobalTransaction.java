@@ -153,11 +153,17 @@ final class GlobalTransaction implements Transaction {
         return listTableWatches().stream().anyMatch(TableWatch::hasChangedRows) ? transactionsBeforeQueries : localTransactions;
     }
 
+    /** A timeout cancels the statements before it marks the transaction. */
+    boolean isDoomed() {
+        return expired || delegate.getRollbackOnly();
+    }
+
     /** It can only roll back. A caller may get the message, and the text of any exception but ours may contain business data. */
     AssentException refuseWork(String consequence) {
         Throwable first = firstFailure;
         return new AssentException("CONFLICT", "transaction " + this + " can only roll back, so " + consequence + ": repeat the "
-                + "entire transaction. The first failure: " + (first == null ? "a method has failed or asked for a rollback"
+                + "entire transaction. The first failure: " + (expired && (first == null || first instanceof TimeoutException)
+                ? "it has timed out" : first == null ? "a method has failed or asked for a rollback"
                 : first instanceof AssentException ? first.getMessage() : first.getClass().getName()), null);
     }
 
@@ -427,7 +433,7 @@ final class GlobalTransaction implements Transaction {
         public void commit(Xid xid, boolean onePhase) throws XAException {
             Outcome outcome = Outcome.UNKNOWN;
             try {
-                if (expired || delegate.getRollbackOnly()) {
+                if (isDoomed()) {
                     throw completion.rollBack(expired ? new TimeoutException("the transaction has timed out") : null);
                 }
                 commitChecks.forEach(Runnable::run);

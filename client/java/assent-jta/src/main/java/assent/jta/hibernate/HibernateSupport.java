@@ -84,6 +84,7 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
         }
         watchClosedSessions(jta, factory.getEventEngine().getListenerRegistry().getEventListenerGroup(EventType.FLUSH));
         watchPostCommitListeners(jta, factory.getEventEngine().getListenerRegistry());
+        FailedLoads.install(jta, factory.getEventEngine().getListenerRegistry().getEventListenerGroup(EventType.LOAD));
         jta.addCache(() -> factory.isOpen() && factory.getSessionFactoryOptions().isSecondLevelCacheEnabled()
                 && !Objects.requireNonNullElse(factory.getCache().getCacheRegionNames(), Set.of()).isEmpty());
     }
