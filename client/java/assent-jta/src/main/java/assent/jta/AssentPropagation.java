@@ -4,6 +4,7 @@ import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
 import assent.client.TransactionState;
 import assent.client.internal.CallThreads;
+import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.DoubtPolicy.Refusal;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
@@ -496,6 +497,13 @@ public final class AssentPropagation {
                         + "a joined request, so its caller commits alone. A cached response may be that of work which has been "
                         + "rolled back: let requests with Assent-Transaction pass caches and duplicate filters");
             }
+        }
+
+        /** Not part of the API. The request responds with 4xx after a transactional method has written and returned. */
+        public void reportLostWrite() {
+            jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, transaction.describeRequest() + " responds with "
+                    + "4xx, so the writes of a transactional method that has already returned roll back too. "
+                    + DoubtPolicy.KEEP_WRITE);
         }
 
         /** Not part of the API. The request has followed a redirect, and reports success without any work. */

@@ -310,9 +310,9 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         } else if (jta.isActive() && jta.getResource(Deadline.class) instanceof Deadline deadline && deadline.status == status) {
             checkDeadline(deadline);
         }
-        if (jta.isActive() && jta.getResource(OUTERMOST_METHOD) == status) {
-            watchKeptWork(status, SpringInternals.findMethodThatKeepsWork());
-        }
+        boolean isOutermost = jta.isActive() && jta.getResource(OUTERMOST_METHOD) == status;
+        String keeper = isOutermost ? SpringInternals.findMethodThatKeepsWork() : null;
+        watchKeptWork(status, keeper);
         if (isInJoinedRequest(status)) {
             boolean wasMarked = jta.getRollbackOnly();
             try {
@@ -322,6 +322,9 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
                     jta.noteFirstFailure(e);
                 }
                 throw e;
+            }
+            if (isOutermost && keeper == null && !status.isReadOnly() && !jta.getRollbackOnly() && jta.hasChangedRows()) {
+                JoinedSynchronizations.noteCommittedWrite();
             }
         } else if (BootClasses.HAS_HIBERNATE && status.isNewTransaction() && status.isReadOnly() && jta.isActive()
                 && !jta.getRollbackOnly() && (jta.hasEffects() || jta.getResource(WRITING_METHOD) != null)
@@ -374,8 +377,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
 
     static void reportLostWork(DoubtPolicy doubts, String method) {
         doubts.warn(DoubtfulWork.CHECKED_EXCEPTIONS, DoubtPolicy.Refusal.NEVER, method + " has noRollbackFor, but its work rolls "
-                + "back with the joined request, step or effect that has failed. Write what must stay in a method with "
-                + "REQUIRES_NEW");
+                + "back with the joined request, step or effect that has failed. " + DoubtPolicy.KEEP_WRITE);
     }
 
     /** An entity may have been changed only for display. {@code method} may be null. */

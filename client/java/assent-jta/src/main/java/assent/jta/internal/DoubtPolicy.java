@@ -12,6 +12,10 @@ public final class DoubtPolicy {
     /** What makes a check refuse. The checks of {@code assent.strict=all} are fixed, because programs work with that setting. */
     public enum Refusal { BY_ALL, IF_LISTED, NEVER }
 
+    /** The remedy for a write that must outlast a rollback. */
+    public static final String KEEP_WRITE =
+            "Write what must stay in a method with REQUIRES_NEW, and add separate-writes to assent.intended";
+
     private final System.Logger log;
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
     private volatile Set<DoubtfulWork> intended = Set.of();

@@ -29,6 +29,7 @@ public final class JoinedSynchronizations implements AutoCloseable {
     private Exception handlerException;
     private Throwable failure;
     private boolean hasLeftHandler;
+    private boolean hasCommittedWrite;
     private boolean completing;
     private boolean voted;
 
@@ -49,6 +50,13 @@ public final class JoinedSynchronizations implements AutoCloseable {
                     each.beforeCommit(readOnly);
                 }
             }
+        }
+    }
+
+    /** An outermost transactional method has ended, and would have committed a write if the request had not joined. */
+    public static void noteCommittedWrite() {
+        if (TransactionSynchronizationManager.getResource(JoinedSynchronizations.class) instanceof JoinedSynchronizations own) {
+            own.hasCommittedWrite = true;
         }
     }
 
@@ -81,6 +89,10 @@ public final class JoinedSynchronizations implements AutoCloseable {
         } catch (Throwable e) {
             failure = failure == null ? e : failure;
         }
+    }
+
+    boolean hasCommittedWrite() {
+        return hasCommittedWrite;
     }
 
     boolean hasCommitHook() {
