@@ -42,11 +42,16 @@ final class CompensationCheck {
         }
     }
 
-    /** Call it before a callback whose step has committed. Returns the token for {@link #checkCallback}. */
+    /**
+     * Call it before a callback whose step has committed. Returns the token for {@link #checkCallback}. A confirm reads it only
+     * if a try of its step has only read in this process.
+     */
     long prepareCallback(BoundStep step, Call call, Doubts.Call doubt) {
-        long token = !doubt.compensates() ? 0 : run(step, jdbc -> jdbc.queryForList(
+        boolean needsToken = doubt.compensates() || calls.containsKey(List.<Object>of(step.method.name, HAS_ONLY_READ));
+        long token = !needsToken ? 0 : run(step, jdbc -> jdbc.queryForList(
                 "select token from assent_branch where xid = ? and branch = ?", Long.class, call.xid(), call.branch())
                 .stream().findFirst().orElse(0L)); // the connection's character set may lack a character of the xid
+        token = doubt.compensates() || token == HAS_ONLY_READ ? token : 0;
         doubt.setExpectsChange(token > IS_KNOWN);
         return token;
     }
@@ -63,6 +68,8 @@ final class CompensationCheck {
                     && !hasTrigger(step, token)) {
                 doubt.warn("its compensation changes a table that the step has not written. If the step has declined, it must "
                         + "throw. The steps and listed services that it calls are undone without its compensation");
+            } else if (token == HAS_ONLY_READ && !doubt.compensates()) {
+                doubt.warnOfEmptyTry();
             } else if (token == HAS_ONLY_READ && changes.modified() != 0) {
                 doubt.warnUnlessRefused(DoubtfulWork.EMPTY_ACTIONS, "it has only read, but its compensation changes rows. If the "
                         + "step has declined or found its work done, throw, or say so in its result");
