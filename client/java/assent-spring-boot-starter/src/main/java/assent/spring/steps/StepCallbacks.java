@@ -106,6 +106,8 @@ final class StepCallbacks {
             if (callback.takesStep()) {
                 arguments[arguments.length - 1] = current;
             }
+            runner.json.checkAddedFields(method, arguments, payload.path("arguments"),
+                    callback.takesResult() && committed ? result : null);
             CurrentStep.CURRENT.set(current);
             Execution execution = new Execution(runner.jta, callback.method(), arguments);
             Runnable checkEntities = runner.watchEntities(method, arguments);

@@ -6,6 +6,7 @@ import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.JsonDeserializer;
+import com.fasterxml.jackson.databind.JsonMappingException;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.MapperFeature;
 import com.fasterxml.jackson.databind.Module;
@@ -61,6 +62,33 @@ final class StepJson {
 
     JsonNode parse(byte[] text) throws IOException {
         return mapper.readTree(text);
+    }
+
+    /** Call it before a callback, with the values that it is to get. {@code result} is null if it gets none. */
+    void checkAddedFields(StepMethod step, Object[] values, JsonNode arguments, JsonNode result) {
+        for (int i = 0; i < step.parameterKeys.size(); i++) {
+            String key = step.parameterKeys.get(i);
+            checkAddedFields(step, "argument " + key, step.parameterTypes.get(i), values[i], arguments.get(key));
+        }
+        if (result != null) {
+            checkAddedFields(step, "result", step.resultType, values[step.parameterKeys.size()], result.get("value"));
+        }
+    }
+
+    private void checkAddedFields(StepMethod step, String what, Type type, Object value, JsonNode stored) {
+        List<String> fields;
+        try {
+            fields = !stored.isContainerNode() ? List.of()
+                    : AddedFields.list(stored, parse(mapper.writerFor(mapper.constructType(type)).writeValueAsBytes(value)));
+        } catch (IOException e) { // the callback may not need what has failed, such as the getter of an added field
+            fields = e instanceof JsonMappingException failure && !failure.getPath().isEmpty()
+                    ? List.of(String.valueOf(failure.getPath().get(failure.getPath().size() - 1).getFieldName())) : List.of();
+        }
+        if (!fields.isEmpty() && warned.add(step.name + " " + what + " is older")) {
+            LOG.log(Level.WARNING, "This may be a mistake: {0}", "the stored " + what + " of the step " + step.name + " lacks "
+                    + "the field " + String.join(", ", fields) + ", so a callback gets its initial value, such as 0 or null. "
+                    + "Unless that suits the calls of the earlier release, check the rows of their transactions");
+        }
     }
 
     /** Refuses the types of which no value could be read. */
