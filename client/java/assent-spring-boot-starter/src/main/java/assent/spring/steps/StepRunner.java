@@ -133,13 +133,20 @@ final class StepRunner {
         } catch (Throwable e) {
             if (attempt != null) {
                 requests.report(service -> doubts.warnOfRequest(method, service));
-                attempt.fail(e instanceof ErrorResult ? ": " + e.getMessage() : " with " + e.getClass().getSimpleName(), e);
+                attempt.fail(isOwnFailure(e) ? ": " + e.getMessage() : " with " + e.getClass().getSimpleName(), e);
             }
             if (e instanceof ErrorResult error) {
                 return error.result;
             }
             throw e;
         }
+    }
+
+    /** The text of any other exception, or one that quotes a cause, may contain business data. */
+    private static boolean isOwnFailure(Throwable error) {
+        StackTraceElement[] frames = error.getStackTrace();
+        return error instanceof ErrorResult || error.getCause() == null && frames.length > 0
+                && frames[0].getClassName().startsWith(StepRunner.class.getPackageName() + ".");
     }
 
     private void checkListeners(Consumer<String> reporter) {
