@@ -1,4 +1,4 @@
-"""Warns of a change of Django's cache that outlasts the rollback of its joined request or step, or precedes the commit."""
+"""Warns of a change of Django's cache that does not follow the outcome of its joined request or step."""
 
 import contextlib
 import functools
@@ -26,8 +26,8 @@ KEPT = (
     f"a repetition may take the work for done: use the database or, in a joined request, on_commit(), {REMEDY}"
 )
 REFILLED = (
-    "a joined request that changes data also removes from the cache, which others may fill with the old rows before the "
-    f"caller commits: use on_commit(), {REMEDY}"
+    "a joined request that changes data also removes from the cache, which others may fill with the old rows before "
+    f"the caller commits: use on_commit(), {REMEDY}"
 )
 
 

@@ -171,7 +171,8 @@ def check_missing_key(send: F) -> F:
     @functools.wraps(send)
     async def send_checked(outbox: "BaseOutbox", /, transaction: object, *args: Any, **options: Any) -> Any:
         xid = await send(outbox, transaction, *args, **options)
-        if options.get("key", "") is None and (await open_sender(transaction, outbox._resource)).has_object_without_id():
+        lacks_key = options.get("key", "") is None
+        if lacks_key and (await open_sender(transaction, outbox._resource)).has_object_without_id():
             warn_once(UNFLUSHED_KEY)
         return xid
 

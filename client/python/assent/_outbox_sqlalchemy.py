@@ -43,7 +43,7 @@ SHARED_SESSION = (
     "send() has got a thread's scoped_session in an event loop, whose tasks share it.  Another request's rollback may "
     "undo the writes that precede the message: give each request a session of its own"
 )
-UNBOUND = "send() uses the session's default database, and it has none: pass the outbox's engine to the session as bind="
+UNBOUND = "send() uses the session's default database, and it has none: give the session the outbox's engine as bind="
 NOT_COMMITTED = (
     "a session has ended without commit() after send(), so its messages are not delivered: "
     "send before the commit, or call rollback() to discard them"

@@ -22,8 +22,8 @@ __all__ = ["begin", "begin_async"]
 
 E = TypeVar("E")
 LOST_COMMIT = (
-    "an exception follows the commit() of a global transaction's session.  That commit() has not kept its work, because "
-    f"only the end of the block commits: write the record of a failure after the block, {REMEDY}"
+    "an exception follows the commit() of a global transaction's session.  That commit() has not kept its work, "
+    f"because only the end of the block commits: write the record of a failure after the block, {REMEDY}"
 )
 
 

@@ -225,7 +225,8 @@ class GuardTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"1, engine = InnoDB, ''", "2, drop primary key, lacks its primary key", "3, engine = MEMORY, without transactions"})
+    @CsvSource({"1, engine = InnoDB, ''", "2, drop primary key, lacks its primary key",
+        "3, engine = MEMORY, without transactions"})
     void aTableBehindAViewIsProbed(int number, String change, String error) throws Exception {
         try (Connection connection = DriverManager.getConnection(World.MARIADB + "?connectTimeout=9001" + number, "root", "");
                 Statement statement = connection.createStatement()) { // each URL is checked once
