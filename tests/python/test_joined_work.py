@@ -11,6 +11,7 @@ import zlib
 
 import django.conf
 import django.contrib.sessions.backends.db
+import django.core.cache.backends.db
 import django.core.signals
 import django.db
 import pytest
@@ -31,7 +32,7 @@ from test_stacks import admin, mysql_resource  # noqa: F401
 
 import assent
 import assent.fastapi
-from assent import _scope, _sql_text, _unseen_writes
+from assent import _django_caches, _scope, _sql_text, _unseen_writes
 
 caller, client = test_joined_requests.caller, test_joined_requests.client
 no_atomic_requests, service = test_joined_requests.no_atomic_requests, test_joined_requests.service
@@ -546,6 +547,13 @@ def test_hooks_caches_and_routines_that_outlast_a_local_transaction(caller, serv
         with django.db.transaction.atomic(alias):
             connections[alias].cursor().execute(sql)
 
+    def remove_from_database_cache():
+        backend = "django.core.cache.backends.db.DatabaseCache"
+        with unittest.mock.patch.dict(django.conf.settings.CACHES, rows={"BACKEND": backend}):
+            _django_caches.watch_caches()
+        with unittest.mock.patch(f"{backend}._base_delete_many"):
+            django.core.cache.backends.db.DatabaseCache("rows", {}).delete("total")
+
     def save_session(backend):
         with unittest.mock.patch.object(django.contrib.sessions.backends.db.SessionStore, "save"):
             session = importlib.import_module(f"django.contrib.sessions.backends.{backend}").SessionStore("k" * 32)
@@ -564,6 +572,7 @@ def test_hooks_caches_and_routines_that_outlast_a_local_transaction(caller, serv
             (lambda alias: cache.delete("total"), "removes from the cache", ""),
             (lambda alias: write(alias) or cache.delete("total"), "removes from the cache", "logged"),
             (lambda alias: write(alias) or cache.clear(), "removes from the cache", "logged"),
+            (lambda alias: write(alias) or remove_from_database_cache(), "removes from the cache", "logged"),
             (lambda alias: write(alias) or django.db.transaction.on_commit(cache.clear, alias), "removes from the cache", ""),
             (lambda alias: save_session("cache") or write(alias), "writes to the cache", ""),
             (lambda alias: save_session("cached_db") or write(alias), "writes to the cache", "logged"),

@@ -319,6 +319,52 @@ def test_a_commit_of_the_session_just_before_an_exception_is_logged(assent_clien
     bank.check(100, 100)
 
 
+@pytest.mark.parametrize("ending", ["exception", "flush", "refused", "commit"])
+def test_the_listeners_of_a_session_learn_of_the_global_rollback(assent_client, bank, ending):
+    engine = sqlalchemy.create_engine(bank.servers[0].url, poolclass=sqlalchemy.NullPool)
+    factory, events = orm.sessionmaker(), []
+    for name in "after_commit", "after_rollback":
+        sqlalchemy.event.listen(factory, name, lambda _, name=name: events.append(name))
+    sqlalchemy.event.listen(factory, "after_soft_rollback", lambda *_: soft.append(1))
+    soft, transaction = [], assent_client.transaction(wait=90)
+    with contextlib.suppress(KeyError, assent.Error, sqlalchemy.exc.IntegrityError):
+        with assent.sqlalchemy.begin(transaction, {Account: ("postgresql", engine)}, factory) as session:
+            session.add(Account(id=bank.account if ending == "flush" else secrets.token_hex(8), balance=1))
+            session.flush()
+            if ending == "exception":
+                raise KeyError
+            if ending == "refused":
+                assent_client.request("POST", "transaction/rollback", {"xid": session.info["assent"].xid})
+    assert events == ["after_commit" if ending == "commit" else "after_rollback"]
+    assert bool(soft) == (ending != "commit")
+
+
+@for_services("fastapi-psycopg")
+def test_a_rollback_listener_of_a_joined_request_is_logged(caller, service, caplog):
+    def write(_):
+        with orm.Session(service.engine) as session, session.begin():
+            if listens:
+                sqlalchemy.event.listen(session, "after_rollback", id)
+            session.get(Account, caller.account).balance += 1
+
+    service.then = write
+    for listens in False, True:
+        with expect_report("logged" * listens, "after_rollback", caplog), caller.client.transaction(wait=90):
+            caller.http.post("/hook")
+
+
+def test_an_interruption_after_the_commit_of_a_session_is_logged(assent_client, bank, caplog):
+    def close(*_):
+        raise KeyboardInterrupt
+
+    engine = sqlalchemy.create_engine(bank.servers[0].url, poolclass=sqlalchemy.NullPool)
+    with expect_report("logged", "has committed despite KeyboardInterrupt", caplog), pytest.raises(KeyboardInterrupt):
+        with assent.sqlalchemy.begin(assent_client.transaction(wait=90), {Account: ("postgresql", engine)}) as session:
+            session.get(Account, bank.account).balance += 1
+            sqlalchemy.event.listen(engine, "checkin", close)
+    bank.check(101, 100)
+
+
 def test_the_first_message_of_a_process_that_outlives_its_atomic_is_logged(assent_node, receiver):
     program = """if True:
         import sys, assent, django.conf, django.db.transaction

@@ -666,6 +666,17 @@ def test_a_session_of_a_global_transaction_sends_through_the_outboxs_database(as
     bank.check(100 + commits, 100)
 
 
+@pytest.mark.parametrize("keys, report", [("aa", "logged"), ("ab", "")])
+def test_one_key_in_the_outboxes_of_two_databases_is_logged(assent_client, bank, receiver, caplog, keys, report):
+    binds = {sqlalchemy.Table(one.name, sqlalchemy.MetaData()):
+             (one.name, sqlalchemy.create_engine(one.url, poolclass=sqlalchemy.NullPool)) for one in bank.servers}
+    with stacks.expect_report(report, "in any order", caplog):
+        with assent.sqlalchemy.begin(assent_client.transaction(wait=90), binds) as session:
+            for server, key in zip(bank.servers, keys, strict=True):
+                assent.Outbox(assent_client, server.name).send(session, receiver.url, 1, key=key)
+    until(lambda: len(receiver) == 2, "both messages have arrived")
+
+
 def test_a_session_without_a_default_database_is_refused(assent_client, bank, receiver):
     engine = sqlalchemy.create_engine(bank.servers[0].url, poolclass=sqlalchemy.NullPool)
     with orm.Session(binds={Account: engine}) as session, pytest.raises(ValueError, match="bind="):

@@ -27,7 +27,7 @@ KEPT = (
 )
 REFILLED = (
     "a joined request that changes data also removes from the cache, which others may fill with the old rows before "
-    f"the caller commits: use on_commit(), {REMEDY}"
+    f"the caller commits: use on_commit() within atomic(), {REMEDY}"
 )
 
 
@@ -53,8 +53,10 @@ write, remove = functools.partial(change, KEPT), functools.partial(change, REFIL
 
 def watch_caches() -> None:
     for cache in settings.CACHES.values():
-        if not cache["BACKEND"].endswith((".DatabaseCache", ".DummyCache")):
+        if not cache["BACKEND"].endswith(".DummyCache"):
+            # Its writes roll back, but the removal of an absent key locks no row.
+            names = REMOVALS if cache["BACKEND"].endswith(".DatabaseCache") else WRITES | REMOVALS
             with contextlib.suppress(ImportError):  # Django reports it at the first use
                 for kind in import_string(cache["BACKEND"]).__mro__:
-                    for name in (WRITES | REMOVALS) & vars(kind).keys():
+                    for name in names & vars(kind).keys():
                         replace_once(kind, name, write if name in WRITES else remove)

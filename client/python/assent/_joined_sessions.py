@@ -25,7 +25,15 @@ from ._lock_waits import statement_scopes
 from ._scope import background, current, warn_once
 from ._sqlalchemy import sessions
 from ._sqlalchemy_hooks import is_autocommit
-from ._sqlalchemy_internals import Connect, CoreSession, call, has_after_commit, intercept_connect, replace_options
+from ._sqlalchemy_internals import (
+    Connect,
+    CoreSession,
+    call,
+    has_after_commit,
+    has_after_rollback,
+    intercept_connect,
+    replace_options,
+)
 from ._sqlalchemy_rollbacks import find_watch, has_pending_changes
 from ._transaction import BaseTransaction
 
@@ -52,6 +60,10 @@ END = "_assent_end"  # of a SessionTransaction
 RESUMES = "assent.resumes"  # in Session.info: it was the library that ended its last transaction
 STILL_RUNNING = "a task is still running a statement at the end of a joined request: await the task"
 HOOKS = "a joined request commits after its response, and cannot run after_commit listeners: use the outbox or a step"
+ROLLBACK_HOOKS = (
+    "a session of a joined request has committed, so its after_rollback listeners do not run if the caller rolls back: "
+    "undo that work in the compensation of a step"
+)
 
 
 def buffer_stream(connection: Connection) -> None:
@@ -269,8 +281,11 @@ def end_turns(session: Session, transaction: SessionTransaction) -> None:
 
 @event.listens_for(Session, "before_commit")
 def refuse_hooks(session: Session) -> None:
-    if (binding := find_binding()) and not isinstance(session, CoreSession) and has_after_commit(session):
-        raise binding.tx._fail(HOOKS)
+    if (binding := find_binding()) and not isinstance(session, CoreSession):
+        if has_after_commit(session):
+            raise binding.tx._fail(HOOKS)
+        if has_after_rollback(session) and (tables := binding.tx._scope.tables) is not None:
+            tables.report(ROLLBACK_HOOKS, may_refuse=False)
 
 
 @event.listens_for(Engine, "before_cursor_execute")

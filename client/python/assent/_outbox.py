@@ -16,6 +16,7 @@ import re
 import sys
 import threading
 import time
+import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar, cast
 
@@ -74,6 +75,17 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 # The hashes of a global transaction with the URL or key of each recent message that waits for it.
 waiting_targets: collections.deque[int] = collections.deque(maxlen=4096)
+# By global transaction, and by the URL and key of its messages: the resource of the first.
+key_resources: weakref.WeakKeyDictionary[object, dict[object, str]] = weakref.WeakKeyDictionary()
+
+
+def check_key_resource(url: str, key: str | None, resource: str) -> None:
+    tx = None if (scope := current.get()) is None else scope.tx
+    if tx is not None and key_resources.setdefault(tx, {}).setdefault((url, key), resource) != resource:
+        warn_once(
+            "a transaction sends messages with one key through the outboxes of two databases, which deliver them in "
+            "any order: send them through one"
+        )
 
 
 def check_undoing_message(xid: str, url: str, key: str | None) -> None:
@@ -367,10 +379,11 @@ class AsyncOutbox(BaseOutbox):
     ) -> str:
         """Deliver `payload` to `url` if and only if the open transaction commits, and return the message's xid.
 
-        `transaction` is a SQLAlchemy session, or the alias of a Django database.  Messages with the same `key` are
-        delivered in order.  `payload` is sent as JSON, unless it is bytes, or a str with `content_type`; None with a
-        key is a tombstone.  Within a global transaction the message waits for its commit, unless `independent` is
-        true.  Other keywords are further fields of a message, such as `headers`.
+        `transaction` is a SQLAlchemy session, or the alias of a Django database.  Messages of one database with the
+        same `key` are delivered in order.  `payload` is sent as JSON, unless it is bytes, or a str with
+        `content_type`; None with a key is a tombstone.  Within a global transaction the message waits for all its
+        parts to commit.  With `independent` it waits only for its own, so it still rolls back with an XA branch.
+        Other keywords are further fields of a message, such as `headers`.
         """
         is_independent = fields.pop("independent", False)
         message = create_message(url, payload, key, fields)
@@ -379,6 +392,7 @@ class AsyncOutbox(BaseOutbox):
             if self._unlocked != "allow":
                 sender.watch_updates(self._report_skipped_update)
             await sender.flush()
+            check_key_resource(url, message.ordering_key, self._resource)
         await check_transaction(sender)
         if isinstance(sender.database, MySql):
             get_outside_transaction(sender.database.connection).has_message = True

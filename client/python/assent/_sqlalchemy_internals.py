@@ -184,6 +184,16 @@ def has_after_commit(session: Session) -> bool:
     return bool(get_after_commit(session))
 
 
+def has_after_rollback(session: Session) -> bool:
+    """A listener of the application."""
+    dispatch: Any = session.dispatch
+    return not all(map(is_own_listener, (*dispatch.after_rollback, *dispatch.after_soft_rollback)))
+
+
+def is_own_listener(listener: object) -> bool:
+    return str(getattr(listener, "__module__", "")).startswith(f"{__package__}.")
+
+
 def call_after_commit(session: Session) -> None:
     session.dispatch.after_commit(session)
 
@@ -229,10 +239,14 @@ class DeferredHooks:
     def _note_end(self, listeners: Any, session: Session, transaction: SessionTransaction) -> None:
         is_deferred, self._is_committing = self._is_committing and transaction.parent is None, False
         for listener in list(listeners):
-            if is_deferred and not str(getattr(listener, "__module__", "")).startswith(f"{__package__}."):
+            if is_deferred and not is_own_listener(listener):
                 self._calls.append(functools.partial(listener, session, transaction))
             else:
                 listener(session, transaction)
+
+    def add_rollback(self, session: Session, transaction: SessionTransaction) -> None:
+        self._calls.insert(0, functools.partial(session.dispatch.after_rollback, session))
+        self._calls.append(functools.partial(session.dispatch.after_soft_rollback, session, transaction))
 
     def call_ends(self) -> None:
         while self._calls:

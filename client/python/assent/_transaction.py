@@ -557,8 +557,13 @@ class BaseTransaction:
             with shield(), contextlib.suppress(Exception):
                 self.state = parse_state(await self._transport.post("transaction/rollback", xid=self.xid))
         if self.state.status not in ("ROLLING_BACK", "ROLLED_BACK"):
-            verb = "has" if self.state.status in COMMITTED else "may have"
-            error.add_note(note := f"transaction {self.xid} {verb} committed despite {type(error).__name__}")
+            self._note_interruption(error)
+
+    def _note_interruption(self, error: BaseException) -> None:
+        verb = "has" if self.state.status in COMMITTED else "may have"
+        note = f"transaction {self.xid} {verb} committed despite {type(error).__name__}"
+        if note not in getattr(error, "__notes__", ()):
+            error.add_note(note)
             log.warning("%s: ask for its state before you repeat the work", note)
 
     def _has_committed(self) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from sqlalchemy import Engine, event, util
-from sqlalchemy.orm import Session, make_transient
+from sqlalchemy.orm import Session, SessionTransaction, make_transient
 
 from . import AsyncTransaction, Transaction
 from ._errors import OutcomeUnknown, wrap_hook_errors
@@ -49,23 +49,40 @@ def _replace_engines(session: Session, connections: Iterable[Any]) -> None:
         vars(session)["get_bind"] = lambda *args, **options: joined.get(bind := get_bind(*args, **options), bind)
 
 
-@contextlib.contextmanager
-def _undo_inserts() -> Iterator[Callable[[Session], None]]:
-    """The session's commit precedes the real one.  After a rollback, a retry must insert its new objects again."""
-    inserted: weakref.WeakSet[Any] = weakref.WeakSet()
-    transactions: list[BaseTransaction] = []
+class _Failure:
+    """Tells a session that its block has failed.  Its own commit or close precedes the real end."""
 
-    def watch(session: Session) -> None:
-        transactions.append(session.info["assent"])
-        event.listen(session, "pending_to_persistent", lambda _, state: inserted.add(state), raw=True)
+    def __init__(self, hooks: DeferredHooks) -> None:
+        self._hooks = hooks
+        self._session: Session | None = None
+        self._inserted: weakref.WeakSet[Any] = weakref.WeakSet()
+        self._transaction: SessionTransaction | None = None  # the latest, unless its listeners know of its rollback
 
-    try:
-        yield watch
-    except BaseException as error:
-        if not isinstance(error, OutcomeUnknown) and not any(tx._has_committed() for tx in transactions):
-            for instance in [one for state in inserted if (one := state.object) is not None]:
-                make_transient(instance)
-        raise
+    def watch(self, session: Session) -> None:
+        self._session = session
+        event.listen(session, "pending_to_persistent", lambda _, state: self._inserted.add(state), raw=True)
+        event.listen(session, "after_begin", self._note_begin)
+        event.listen(session, "after_rollback", self._note_rollback)
+
+    def _note_begin(self, session: Session, *_: object) -> None:
+        self._transaction = session.get_transaction()
+
+    def _note_rollback(self, session: Session) -> None:
+        if not session.in_nested_transaction():
+            self._transaction = None
+
+    def conclude(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        """After a rollback, a retry must insert the new objects again."""
+        if error is None or isinstance(error, OutcomeUnknown) or (session := self._session) is None:
+            return
+        if (tx := session.info["assent"])._has_committed():
+            if not isinstance(error, Exception):  # while the connections were closed
+                tx._note_interruption(error)
+            return
+        for instance in [one for state in self._inserted if (one := state.object) is not None]:
+            make_transient(instance)
+        if self._transaction is not None:
+            self._hooks.add_rollback(session, self._transaction)
 
 
 @contextlib.contextmanager
@@ -108,7 +125,7 @@ def begin(
     hooks = DeferredHooks()
     try:
         with contextlib.ExitStack() as stack:
-            watch_inserts = stack.enter_context(_undo_inserts())
+            stack.push((failure := _Failure(hooks)).conclude)
             connections = {bind: stack.enter_context(bind[1].connect()) for bind in _list_engines(binds)}
             tx = stack.enter_context(transaction)
             for (resource, _), connection in connections.items():
@@ -116,7 +133,7 @@ def begin(
             with _open_session(factory, Session, binds, connections, options) as session:
                 session.info["assent"] = tx
                 _replace_engines(session, connections.values())
-                watch_inserts(session)
+                failure.watch(session)
                 with hooks.defer(session):
                     with _watch_commits(hooks):
                         yield session
@@ -139,7 +156,7 @@ async def begin_async(
     hooks = DeferredHooks()
     try:
         async with contextlib.AsyncExitStack() as stack:
-            watch_inserts = stack.enter_context(_undo_inserts())
+            stack.push((failure := _Failure(hooks)).conclude)
             connections = {bind: await stack.enter_async_context(bind[1].connect()) for bind in _list_engines(binds)}
             tx = await stack.enter_async_context(transaction)
             for (resource, _), connection in connections.items():
@@ -147,7 +164,7 @@ async def begin_async(
             async with _open_session(factory, AsyncSession, binds, connections, options) as session:
                 session.info["assent"] = tx
                 _replace_engines(session.sync_session, (one.sync_connection for one in connections.values()))
-                watch_inserts(session.sync_session)
+                failure.watch(session.sync_session)
                 with hooks.defer(session.sync_session):
                     with _watch_commits(hooks):
                         yield session
