@@ -252,7 +252,7 @@ def test_the_listeners_of_a_session_over_several_databases_keep_their_order(asse
         if fails:
             session.commit()
             raise KeyError
-    assert events == (["end"] if fails else ["after_commit", "end"])
+    assert events == ["after_rollback" if fails else "after_commit", "end"]
     engine.dispose()
 
 
