@@ -2,6 +2,7 @@ package assent.spring.steps;
 
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy;
 import assent.spring.EntityManagers;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManagerFactory;
@@ -29,7 +30,7 @@ import org.springframework.util.ReflectionUtils;
 
 /** Keeps the entities of a step apart from its caller's. This class is loaded only if JPA is present. */
 final class StepEntities {
-    private static final int DEPTH_MAX = 6;
+    static final int DEPTH_MAX = 6;
 
     /** What a field held before the method ran, and a copy of its contents. */
     static final class Value {
@@ -55,6 +56,15 @@ final class StepEntities {
                 ReflectionUtils.setField(field, entity, ReflectionUtils.getField(field, source));
                 remember(DEPTH_MAX);
             }
+        }
+
+        Object entity() {
+            return entity;
+        }
+
+        /** Whether the field has changed, and its row has not. */
+        boolean isLost(ListableBeanFactory beans) {
+            return !isIn(entity) && isIn(findStored(entity, beans));
         }
 
         Field field() {
@@ -148,6 +158,7 @@ final class StepEntities {
                 }
                 Returned.find(jta).addValues(values, beans);
             }
+            ReturnedAssociations associations = new ReturnedAssociations(values, beans);
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
                 public void beforeCommit(boolean readOnly) {
@@ -158,6 +169,12 @@ final class StepEntities {
                                 jta.reportListedDoubt(DoubtfulWork.CACHES, "the caller of the step " + step.name + " has changed "
                                         + "the contents of " + value.field + " in its result. That entity is detached, so the "
                                         + "change is lost. Load the entity by its id"));
+                        Field lost = associations.findLostChange();
+                        if (lost != null) {
+                            jta.doubtPolicy().warn(DoubtfulWork.CACHES, DoubtPolicy.Refusal.NEVER, "the caller of the step "
+                                    + step.name + " has changed " + lost + " through its result. That entity is detached, so the "
+                                    + "change is lost. Load the entity by its id, or save it");
+                        }
                     }
                 }
             });
@@ -165,7 +182,7 @@ final class StepEntities {
     }
 
     /** Contents are copied down to {@code depth}. */
-    private static List<Value> listValues(Object[] arguments, int depth) {
+    static List<Value> listValues(Object[] arguments, int depth) {
         List<Value> values = new ArrayList<>();
         for (Object argument : arguments) {
             for (Object each : argument instanceof Collection<?> elements ? elements : Collections.singleton(argument)) {
@@ -184,7 +201,7 @@ final class StepEntities {
     }
 
     /** Nested lists for an embedded, converted or JSON value. Associations count as null, because they may be lazy. */
-    private static Object copyContents(Object value, int depth) {
+    static Object copyContents(Object value, int depth) {
         if (value == null || depth == 0 || value.getClass().getName().startsWith("org.hibernate.")
                 || value.getClass().getName().contains("$HibernateProxy") || value.getClass().isAnnotationPresent(Entity.class)) {
             return null;
@@ -206,22 +223,21 @@ final class StepEntities {
     }
 
     private static void requireSaved(List<Value> values, String author, String origin, ListableBeanFactory beans) {
-        values.stream().filter(value -> !value.isIn(value.entity) && value.isIn(findStored(value.entity, beans)))
-                .findFirst().ifPresent(value -> {
-                    throw new IllegalStateException(author + " has changed the field " + value.field.getName() + " of a "
-                            + value.entity.getClass().getName() + " that it " + origin + ", but that entity is detached, so the "
-                            + "change is lost. Load the entity by its id, or save it");
-                });
+        values.stream().filter(value -> value.isLost(beans)).findFirst().ifPresent(value -> {
+            throw new IllegalStateException(author + " has changed the field " + value.field.getName() + " of a "
+                    + value.entity.getClass().getName() + " that it " + origin + ", but that entity is detached, so the "
+                    + "change is lost. Load the entity by its id, or save it");
+        });
     }
 
     /** Null if it has no row. */
-    private static Object findStored(Object entity, ListableBeanFactory beans) {
+    static Object findStored(Object entity, ListableBeanFactory beans) {
         EntityManagerFactory unit = findUnit(entity, beans).orElse(null);
         Object id = unit == null ? null : unit.getPersistenceUnitUtil().getIdentifier(entity);
         return id == null ? null : SharedEntityManagerCreator.createSharedEntityManager(unit).find(entity.getClass(), id);
     }
 
-    private static Optional<EntityManagerFactory> findUnit(Object entity, ListableBeanFactory beans) {
+    static Optional<EntityManagerFactory> findUnit(Object entity, ListableBeanFactory beans) {
         return beans.getBeansOfType(EntityManagerFactory.class).values().stream().filter(unit -> unit.getMetamodel().getEntities()
                 .stream().anyMatch(type -> type.getJavaType() == entity.getClass())).findFirst();
     }

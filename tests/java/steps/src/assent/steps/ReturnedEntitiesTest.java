@@ -1,0 +1,125 @@
+package assent.steps;
+
+import static assent.steps.LateCommitChecks.assertWarns;
+import static assent.steps.Service.POSTGRESQL;
+import static assent.steps.Service.openAccount;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import assent.spring.steps.SagaStep;
+import jakarta.persistence.CascadeType;
+import jakarta.persistence.Entity;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
+import jakarta.persistence.Id;
+import jakarta.persistence.ManyToOne;
+import jakarta.persistence.OneToMany;
+import jakarta.persistence.Table;
+import java.util.List;
+import java.util.Set;
+import java.util.function.Consumer;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
+
+/** What a caller changes in the associations of a step's result is lost, because that entity is detached. */
+class ReturnedEntitiesTest {
+    private static Service s;
+    private static EntityManager entities;
+
+    @Entity
+    @Table(name = "parcel")
+    static class Parcel {
+        @Id
+        int id;
+        int loads;
+        @OneToMany(mappedBy = "parcel", cascade = CascadeType.ALL, orphanRemoval = true)
+        List<Piece> pieces;
+    }
+
+    @Entity
+    @Table(name = "piece")
+    static class Piece {
+        @Id
+        int id;
+        @ManyToOne
+        Parcel parcel;
+        int weight;
+
+        static Piece createIn(Parcel parcel) {
+            Piece piece = new Piece();
+            piece.id = -parcel.id;
+            piece.parcel = parcel;
+            parcel.pieces.add(piece);
+            return piece;
+        }
+    }
+
+    static class Depot {
+        @SagaStep(compensate = "forget")
+        public Parcel load(int id, boolean withPieces) {
+            Parcel parcel = entities.find(Parcel.class, id);
+            parcel.loads += withPieces ? parcel.pieces.size() : 1;
+            return parcel;
+        }
+
+        void forget(int id, boolean withPieces) {
+        }
+    }
+
+    @BeforeAll
+    static void start() {
+        Service.connect(POSTGRESQL).execute("create table parcel (id int primary key, loads int); "
+                + "create table piece (id int primary key, parcel_id int, weight int)");
+        s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a",
+                "spring.main.sources=" + Depot.class.getName(), "assent.propagation.unseen-writes=warn");
+        s.jta.setIntendedWork(Set.of());
+        entities = SharedEntityManagerCreator.createSharedEntityManager(s.context.getBean(EntityManagerFactory.class));
+    }
+
+    @AfterAll
+    static void stop() {
+        s.close();
+    }
+
+    private static void check(String warning, int totalWeight, boolean withPieces, Consumer<Parcel> change) {
+        assertWarns(s, warning, () -> {
+            int id = openAccount(POSTGRESQL);
+            Service.connect(POSTGRESQL).execute("insert into parcel values (" + id + ", 0); insert into piece values (" + id
+                    + ", " + id + ", 1)");
+            s.run(true, () -> change.accept(s.context.getBean(Depot.class).load(id, withPieces)));
+            assertEquals(totalWeight, Service.connect(POSTGRESQL).queryForObject(
+                    "select coalesce(sum(weight), 0) from piece where parcel_id = ?", Integer.class, id));
+        });
+    }
+
+    @Test
+    void aLostChangeOfACollectionCausesAWarning() {
+        check("Parcel.pieces", 1, true, parcel -> Piece.createIn(parcel).weight = 2);
+        check("Parcel.pieces", 1, true, parcel -> parcel.pieces.clear());
+    }
+
+    @Test
+    void aLostChangeOfAnElementCausesAWarning() {
+        check("Piece.weight", 1, true, parcel -> parcel.pieces.get(0).weight = 5);
+    }
+
+    @Test
+    void aResultThatIsOnlyReadCausesNone() {
+        check(null, 1, true, parcel -> assertEquals(1, parcel.pieces.get(0).weight));
+        check(null, 1, false, parcel -> { });
+    }
+
+    @Test
+    void aChangeThatIsSavedCausesNone() {
+        check(null, 3, true, parcel -> {
+            Piece piece = Piece.createIn(parcel);
+            piece.weight = 2;
+            entities.persist(piece);
+        });
+        check(null, 5, true, parcel -> {
+            parcel.pieces.get(0).weight = 5;
+            entities.merge(parcel.pieces.get(0));
+        });
+    }
+}
