@@ -77,6 +77,7 @@ class OutboxDoubtsTest extends OutboxFixture {
     @ParameterizedTest
     @CsvSource({"update account set balance = balance - 1 where id < 0, from no row", "select missing, caught an SQL error"})
     void aMessageWhoseWorkIsMissingCanBeRefused(String sql, String reason) throws Exception {
+        World.openAccount(POSTGRESQL); // creates the table
         try (ConfigurableApplicationContext context = StarterTest.start(OwnPool.class, "assent.nodes=" + World.NODES,
                 "assent.outbox-resource=bank-a", "assent.refused=empty-effects,caught-errors")) {
             HikariDataSource pool = context.getBean(HikariDataSource.class);
