@@ -57,6 +57,8 @@ final class GlobalTransaction implements Transaction {
     volatile boolean holdsEntities;
     /** What its steps have done in the databases that it may use itself. */
     final List<StepChecks.Use> stepUses = new ArrayList<>();
+    /** The tables in which one of its steps has locked rows, but has written none. */
+    final Set<StepChecks.Table> releasedLocks = new HashSet<>();
     /** The checksums of the tables in which its callers and other requests have uncommitted writes. */
     final Set<String> hiddenWrites = new HashSet<>();
     /** Those with which its own requests have voted, and after its vote also its branches. */

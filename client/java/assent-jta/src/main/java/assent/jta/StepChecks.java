@@ -7,7 +7,11 @@ import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.ServerWrites;
 import java.sql.SQLException;
+import java.util.HashSet;
+import java.util.Locale;
 import java.util.Map;
+import java.util.Set;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
@@ -31,6 +35,8 @@ final class StepChecks {
     private final TableWatch tables;
     private final GlobalTransaction transaction;
     private final Resource resource;
+    /** The tables that its writes name, if it is a step or has called one that has locked rows. */
+    private final Set<String> targets = new HashSet<>();
     private SQLException caught;
     /** Whether it has set a variable of the application. */
     private boolean hasSetting;
@@ -46,6 +52,10 @@ final class StepChecks {
      * @param statements how many that transaction had run at this resource before the step
      */
     record Use(Resource resource, Map<String, Boolean> tables, long statements, Doubt doubt) {
+    }
+
+    /** {@code name} is in lower case, without a schema. */
+    record Table(Resource resource, String name) {
     }
 
     StepChecks(AssentJta jta, Session session, TableWatch tables, GlobalTransaction transaction, Resource resource) {
@@ -76,6 +86,10 @@ final class StepChecks {
                 transaction.stepResources.remove(resource);
             }
         }
+        if (sql != null && error == null && OwnSql.find() == null
+                && (transaction.completion.step() != null || !transaction.releasedLocks.isEmpty())) {
+            checkReleasedLocks(Jdbc.TARGET.matcher(sql));
+        }
         hasSetting = hasSetting || sql != null && OwnSql.find() == null && SETTING.matcher(sql).lookingAt();
         if (session.isMysql() && error == null && sql != null && SETS_ISOLATION.matcher(sql).lookingAt()) {
             jta.doubtPolicy().warn(DoubtfulWork.LOCKS, Refusal.NEVER, "a statement sets the isolation level at " + resource.name()
@@ -86,6 +100,23 @@ final class StepChecks {
             explainMissingRow(error);
         } else if (caught != null && sql != null && UNDOES.matcher(sql).lookingAt()) {
             caught = null;
+        }
+    }
+
+    /** It follows the statement, not the vote, because a write before the lock does not rely on it. */
+    private void checkReleasedLocks(Matcher target) {
+        if (!target.lookingAt()) {
+            return;
+        }
+        Table table = new Table(resource, target.group(2).toLowerCase(Locale.ROOT));
+        LocalStep step = transaction.completion.step();
+        targets.add(table.name);
+        boolean isReleased = transaction.releasedLocks.contains(table)
+                || step != null && step.listSuspended().stream().anyMatch(caller -> caller.releasedLocks.contains(table));
+        if (isReleased && target.group(1) == null && !tables.mayHaveLocked(table.name)) {
+            jta.doubtPolicy().warn(DoubtfulWork.LOCKS, Refusal.NEVER, "a step locks rows of " + table.name + " at "
+                    + resource.name() + ", which its caller or a later step then changes without a lock. A step's locks end "
+                    + "when it returns, so concurrent transactions pass its check too. Lock, check and write in one step");
         }
     }
 
@@ -146,6 +177,8 @@ final class StepChecks {
                         + ", which lacks a variable that its caller has set. Set that in the step and its callbacks too");
             }
             caller.stepResources.add(resource);
+            tables.listLockedTables().stream().filter(table -> !targets.contains(table))
+                    .forEach(table -> caller.releasedLocks.add(new Table(resource, table)));
             long earlier = lease == null ? 0 : lease.tables().countStatements();
             if (lease != null || caller.holdsEntities) {
                 caller.stepUses.add(new Use(resource, tables.listTables(wrote), earlier, step.doubt()));

@@ -79,6 +79,8 @@ final class TableWatch {
     private final Set<String> targets = new HashSet<>();
     /** MariaDB and MySQL: those that the writes of a joined request name. */
     private final Set<String> changedTables = new HashSet<>();
+    /** The tables of its simple locking queries. Any other lock counts as {@link UnseenWrites#ANY}. */
+    private final Set<String> lockedTables = new HashSet<>();
     private StepTransactions.Changes changes = new StepTransactions.Changes(0, 0, false, 0, false);
     private long statements;
     /** PostgreSQL's response since the last statement, or null. */
@@ -196,6 +198,10 @@ final class TableWatch {
         hasCalledFunction = hasCalledFunction || transaction.completion.step() != null && sql != null
                 && MAY_CALL.matcher(sql).find();
         hasLocked |= takesLock;
+        if (takesLock) {
+            Matcher query = SIMPLE_CHANGE.matcher(sql);
+            lockedTables.add(query.matches() ? query.group(1).toLowerCase(Locale.ROOT) : UnseenWrites.ANY);
+        }
         checkSnapshot(takesLock, isQuery && !changes);
         if (takesLock && sql.contains("pg_try_advisory") && !unseen.listHidden(transaction).isEmpty()) {
             unseen.warn(DoubtfulWork.LOCKS, Refusal.NEVER, "a statement tries a lock at " + resource.name() + " that another "
@@ -325,6 +331,14 @@ final class TableWatch {
 
     boolean hasLocked() {
         return hasLocked;
+    }
+
+    Set<String> listLockedTables() {
+        return lockedTables;
+    }
+
+    boolean mayHaveLocked(String table) {
+        return lockedTables.contains(table) || lockedTables.contains(UnseenWrites.ANY);
     }
 
     void noteLaterWrite() {
