@@ -8,11 +8,13 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
+import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Function;
@@ -98,6 +100,7 @@ public final class OutboxWriter {
                 throw new IllegalStateException("a message needs an open transaction, but the connection is in auto-commit");
             }
             OutboxMessage message = new OutboxMessage(key, step, json);
+            checkArgumentOrder(key, step.fields().get("payload"));
             Call call = message.isIndependent ? null : findCall(connection);
             XaTransaction xa = message.isIndependent || !connection.isWrapperFor(XaTransaction.class) ? null
                     : connection.unwrap(XaTransaction.class);
@@ -302,6 +305,14 @@ public final class OutboxWriter {
     private void warnOfPreparing(String reason) {
         warnOnce("The outbox of " + resource + " needs the cluster for each commit, and a restore of the cluster loses the "
                 + "undelivered messages that are newer than its backup: " + reason);
+    }
+
+    private void checkArgumentOrder(Object key, Object payload) {
+        if ((key instanceof Map || key instanceof Collection)
+                && (payload == null || payload instanceof CharSequence || payload instanceof Number || payload instanceof UUID)) {
+            warnOnce("A message has a map or collection as its key, and a single value or null as its payload. Pass the key "
+                    + "before the payload. If this key is intended, pass it as a text");
+        }
     }
 
     private void warnOnce(String warning) {
