@@ -628,6 +628,27 @@ def test_a_branch_that_may_overwrite_its_own_step(client, resources, caplog):
                     servers.execute(connection, after)
 
 
+def test_a_write_that_relies_on_the_lock_of_an_earlier_step(client, resources, caplog):
+    def run_all(connection, statements: list[str]) -> None:
+        for sql in statements:
+            servers.execute(connection, sql)
+
+    for server in resources:
+        server.run("insert into account values (%s, 0)", [account := secrets.token_hex(8)])
+        steps = assent.Steps(functools.partial(server.connect), url="http://127.0.0.1:1", key=KEY)
+        step = steps.saga_step(compensate=lambda connection, result: None)(run_all)
+        lock, write = f"select balance from account where id = '{account}' for update", UPDATE.format(account)
+        for first, second, report in [([lock], [write], "logged"), ([lock], [lock, write], ""), ([lock, write], [write], "")]:
+            with expect_report(report, "locks end when it returns", caplog), client.transaction():
+                step(first)
+                step(second)
+            with expect_report(report, "locks end when it returns", caplog):
+                with contextlib.closing(server.connect()) as connection, client.transaction(wait=90) as tx:
+                    step(first)
+                    tx.join(server.name, connection)
+                    run_all(connection, second)
+
+
 @for_services("fastapi-psycopg", "django-wsgi")
 def test_a_request_that_overwrites_a_later_change_is_logged(caller, service, caplog):
     def credit():

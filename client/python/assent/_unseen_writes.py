@@ -94,6 +94,10 @@ STALE = (
     "a step has changed the table {} after the branch at {} had begun to read, and the branch may use the old rows: "
     "call the step first, or read them again with a lock"
 )
+RELEASED = (
+    "a step locks a row of {}, which its caller or a later step then changes without a lock.  A step's locks end when "
+    "it returns, so concurrent transactions pass its check too: lock, check and write in one step"
+)
 UNLOCKED = (
     "a joined request releases an advisory lock, but its work commits only with the caller: use a lock that ends with "
     "the transaction, such as pg_advisory_xact_lock() or SELECT FOR UPDATE"
@@ -258,6 +262,9 @@ class Tables:
         self._voted: set[str] = set()  # those of the unseen writes that its own requests have made
         self._services: set[str] = set() if enclosing is None else enclosing._services  # those that have written
         self._written: set[tuple[str, str]] = set()
+        self._locked: set[tuple[str, str]] = set()  # by its queries; a table that is not known counts as ANY
+        # Those in which a step of the transaction has locked a row, but has written none.
+        self._released: set[tuple[str, str]] = set() if enclosing is None else enclosing._released
         self._usages: list[TableUsage] = []
         self._follows_reads = enclosing is not None and any(usage._reads for usage in enclosing._usages)
         self._indirect: set[str] = set()  # the resources at which any statement may write any table
@@ -341,6 +348,7 @@ class Tables:
 
     def note_commit(self, step: "Tables") -> None:
         """A step within this block has committed."""
+        self._released |= step._locked - step._written
         for usage in self._usages:
             usage.note_commit({table for name, table in step._written if name == usage.names[-1]})
 
@@ -448,6 +456,8 @@ class TableUsage:
         is_request = tables._block.is_joined and tables._block.step is None
         if is_request and tables.policy != "allow":
             self._follow_checks(text)
+        if (tables._released or tables._block.step is not None) and tables.policy != "allow":
+            self._follow_locks(text, written)
         if self.locks is not None:
             self.locks.observe(text, written)
         if written:
@@ -470,6 +480,14 @@ class TableUsage:
             self._check(INSERT.sub(" ", text), target and target[1])
         if is_request and "lock" in text and UNLOCK.search(text):
             tables.report(UNLOCKED)
+
+    def _follow_locks(self, text: str, written: set[str]) -> None:
+        tables, database = self._tables, self.names[-1]
+        if not written and LOCK.search(text):
+            tables._locked.add((database, row[0] if (row := read_locked_row(text)) else ANY))
+        elif text.startswith(("update", "delete")) and (database, ANY) not in tables._locked:
+            for _, table in {(database, one) for one in written} & tables._released - tables._locked:
+                warn_once(RELEASED.format(table) + DECLARATION)
 
     def _record_race(self, table: str, warning: str, is_contended: bool = False) -> bool:
         """Return whether another transaction was changing the table when this request read it."""
