@@ -18,7 +18,7 @@ from collections.abc import Callable
 from typing import Any
 
 from ._blocking import run
-from ._call_sites import check_consumer_write, consumers
+from ._call_sites import check_consumer_write, consumers, name_site
 from ._database import Database, list_classes
 from ._drivers import DRIVERS
 from ._foreign import PostgreSql, has_written
@@ -56,7 +56,7 @@ WRAPPERS = (
     __name__,
 )
 OTHER_CONNECTION = (
-    "a block writes through a driver's connection that is not part of it, so no rollback undoes that write and a "
+    "a block{} writes through a driver's connection that is not part of it, so no rollback undoes that write and a "
     f"repetition makes it again: use the block's connection or join this one first, {REMEDY}"
 )
 AFTER_FAILURE = (
@@ -120,7 +120,7 @@ def check_statement(owner: Any, method: str, sql: object, result: object) -> Non
     elif is_left:
         warn_once(AFTER_END)
     elif is_member or isinstance(scope, Block):
-        warn_once(SHARED_CONNECTION if is_member else OTHER_CONNECTION)
+        warn_once(SHARED_CONNECTION if is_member else OTHER_CONNECTION.format(name_site()))
     else:
         check_consumer_write("a driver's connection")
 
@@ -167,7 +167,7 @@ def wrap_method(original: Callable[..., Any]) -> Callable[..., Any]:
         before = 0 if database is None else run(count_writes(database))
         result = original(owner, *args, **options)
         if database is not None and run(count_writes(database)) > before:
-            warn_once(OTHER_CONNECTION)
+            warn_once(OTHER_CONNECTION.format(name_site()))
         check_statement(owner, original.__name__, sql, result)
         return result
 
@@ -176,7 +176,7 @@ def wrap_method(original: Callable[..., Any]) -> Callable[..., Any]:
         before = 0 if database is None else await count_writes(database)
         result = await original(owner, *args, **options)
         if database is not None and await count_writes(database) > before:
-            warn_once(OTHER_CONNECTION)
+            warn_once(OTHER_CONNECTION.format(name_site()))
         with contextlib.suppress(Exception):  # another task has closed the connection, but the statement has run
             check_statement(owner, original.__name__, sql, result)
         return result
