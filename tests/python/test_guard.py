@@ -311,6 +311,25 @@ def test_a_table_whose_definition_is_hidden_is_probed(server, way, change, error
         assert error or server.run(f"select calls from {table}") == [(2,)]
 
 
+@pytest.mark.parametrize("server, change, second, error", [
+    ("mariadb", "convert to character set utf8mb4 collate utf8mb4_general_ci", ("Ab1", "b"), "takes different ids for one"),
+    ("mariadb", "add unique (xid)", ("aB1", "c"), "takes different ids for one"),
+    ("postgresql", "drop constraint {}_pkey", None, "lacks its primary key")], indirect=["server"])
+def test_a_table_that_confuses_calls_is_named(server, connection, change, second, error):
+    def enter(xid, branch):
+        request = assent.Request("POST", "/", {"Assent-Xid": xid, "Assent-Branch": branch, "Assent-Op": "try"})
+        with guard.enter(connection, request) as call:
+            return call.first
+
+    guard = assent.Guard(key=None, table=(table := f"changed_{server.account}"))
+    guard.create_table(connection)
+    server.run(f"alter table {table} {change.format(table)}")
+    assert second is None or [enter("aB1", "b"), enter("aB1", "b")] == [True, False]
+    with pytest.raises(assent.Error, match=f"{table} {error}"):
+        enter(*second or ("aB1", "b"))
+    server.run(f"drop table {table}")
+
+
 @pytest.mark.parametrize("server", ["mariadb", "mysql"], indirect=True)
 def test_a_table_without_transactions_is_refused(server, connection):
     server.run(f"create table myisam_{server.account} (xid char(9) primary key) engine = MyISAM")

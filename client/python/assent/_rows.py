@@ -54,6 +54,11 @@ KEY = re.compile(r"(?:PRIMARY|UNIQUE) KEY [^(\n]*\((.*)")
 # A column that differs between repetitions, as partitioning by time demands, makes a key useless.
 VARYING = re.compile(r"^\W+(\w+).* (?:auto_increment|default (?:cur|\w*\())", re.MULTILINE)
 NO_KEY = "the table {} lacks its primary key (xid, branch), as after a copy or partitioning by time: add it"
+CONFUSED = (
+    "the table {} takes different ids for one: give it a binary collation, and no other unique key than (xid, branch)"
+)
+SAME_BYTES = " and convert(xid using utf8mb4) = cast(? as binary) and convert(branch using utf8mb4) = cast(? as binary)"
+NO_MATCHING_KEY = "42P10"
 NO_TRANSACTIONS = "the table {} has an engine without transactions: convert it to InnoDB"
 ENGINE_WITHOUT_TRANSACTIONS = re.compile(r"\n\) ENGINE=(?:MyISAM|MRG_|Aria|MEMORY|BLACKHOLE)")
 ER_TABLE_ACCESS_DENIED = 1142
@@ -156,7 +161,12 @@ class Rows:
         self._needs_probe = not await check_table(self._database, self._table)
         if self._first == UNBOUND and not self._has_scope and await self._replace_state(self._key, TRIED, -CONFIRMED):
             return "RUN"
-        row = await self._lock_branch()
+        try:
+            row = await self._lock_branch()
+        except Exception as error:
+            if read_error_code(error) == NO_MATCHING_KEY:
+                raise Error("CORRUPT", NO_KEY.format(self._table)) from error
+            raise
         if row is not None and -row.state in (TRIED, CONFIRMED, CANCELLED):
             raise self.describe_unfinished(row.state)
         if row is not None and row.state == RETRIABLE:
@@ -296,8 +306,8 @@ class Rows:
             return None
         if found is None and isinstance(self._database, PostgreSql):
             raise Error("CORRUPT", DIVERTED.format(self._table))
-        found = found or await self._select(key)
-        assert found is not None
+        if (found := found or await self._select(key)) is None:
+            raise Error("CORRUPT", CONFUSED.format(self._table))
         state, token, calls = found[:3]
         return Row(state, token) if calls != 1 else None
 
@@ -317,9 +327,11 @@ class Rows:
         checked_tables.add(identify_table(database, table))
 
     async def _select(self, key: str) -> tuple[int, ...] | None:
-        columns = f"state, token, calls{self._database.DURABLE}"
-        sql = f"select {columns} from {self._table} where xid = ? and branch = ?{self._database.FOR_UPDATE}"
-        return await self._database.execute(sql, key, self._call.branch)
+        database, ids = self._database, (key, self._call.branch)
+        is_exact = "mysql" in database.KINDS and all(map(str.isascii, ids))  # the same in each character set
+        condition = "xid = ? and branch = ?" + SAME_BYTES * is_exact
+        sql = f"select state, token, calls{database.DURABLE} from {self._table} where {condition}{database.FOR_UPDATE}"
+        return await database.execute(sql, *ids * (1 + is_exact))
 
     async def _update(self, key: str, row: Row) -> None:
         await self._database.execute(

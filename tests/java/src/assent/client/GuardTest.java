@@ -249,6 +249,25 @@ class GuardTest {
         }
     }
 
+    @ParameterizedTest
+    @CsvSource({"convert to character set utf8mb4 collate utf8mb4_general_ci, credits, Ab1", "add unique (xid), debits, aB1"})
+    void aTableThatConfusesCallsIsRefused(String change, String consumer, String id) throws Exception {
+        try (Connection connection = DriverManager.getConnection(World.MARIADB, "root", "");
+                Statement statement = connection.createStatement()) {
+            statement.execute("create or replace database confused");
+            connection.setCatalog("confused");
+            statement.execute(GuardRows.createTableSql(connection));
+            statement.execute("alter table assent_branch " + change);
+            Guard guard = Guard.unsigned(new SingleConnectionDataSource(connection, true));
+            for (boolean isFirst : List.of(true, false)) {
+                assertEquals(isFirst, guard.consumeMessage("credits", name -> "aB1", NOTHING));
+            }
+            assertTrue(assertThrows(SQLException.class, () -> guard.consumeMessage(consumer, name -> id, NOTHING))
+                    .getMessage().contains("takes different ids for one"));
+            statement.execute("drop database confused");
+        }
+    }
+
     @Test
     void aCopyOfTheTableWithoutItsKeyIsRefused() throws Exception {
         databases();

@@ -35,6 +35,9 @@ final class GuardRows {
     private static final long CLAIMED = 1;
     private static final String INSERT = "insert into assent_branch (state, token, xid, branch) values (?, ?, ?, ?) ";
     private static final String UPSERT = INSERT + "on duplicate key update calls = calls + 1";
+    private static final String SELECT_EXACT = "select state, token, calls from assent_branch where xid = ? and branch = ? and "
+            + "convert(xid using utf8mb4) = cast(? as binary) and convert(branch using utf8mb4) = cast(? as binary) for update";
+    private static final String NO_MATCHING_KEY = "42P10";
     /** Only the statement that creates a row leaves {@code calls} at 1. */
     private static final String OR_LOCK =
             "on conflict (xid, branch) do update set calls = assent_branch.calls + 1 returning state, token, calls";
@@ -58,6 +61,7 @@ final class GuardRows {
     private static final Pattern ENGINE_WITHOUT_TRANSACTIONS =
             Pattern.compile("\\n\\) ENGINE=(?:MyISAM|MRG_|Aria|MEMORY|BLACKHOLE)");
     private static final int TABLE_ACCESS_DENIED = 1142;
+    private static final Row NO_ROW = new Row(0, 0, false, null);
     private static final String LACKS_KEY =
             "the table assent_branch lacks its primary key (xid, branch), as after a copy or partitioning by time: add it";
     private static final String LACKS_TRANSACTIONS = "the table assent_branch has an engine without transactions, so a failed "
@@ -337,7 +341,13 @@ final class GuardRows {
         }
         // To read a new row that begins a page would also lock the gap before it.
         if (run(PreparedStatement::getUpdateCount, UPSERT, state, token, key, call.branch()) != 1) {
-            return select(key, "calls");
+            boolean isExact = !mayBeMangled(key) && !mayBeMangled(call.branch());
+            Row met = isExact ? execute(SELECT_EXACT, key, call.branch(), key, call.branch()) : select(key, "calls");
+            if (met == NO_ROW) {
+                throw new SQLException("the table assent_branch takes different ids for one: give it a binary collation, and no "
+                        + "other unique key than (xid, branch)");
+            }
+            return met;
         }
         if (needsProbe) {
             probeTable(key, state, token);
@@ -437,7 +447,7 @@ final class GuardRows {
                 throw new SQLException("a trigger or rule on assent_branch diverts its rows, which hides repetitions: remove it, "
                         + "and use declarative partitions");
             }
-            return new Row(0, 0, false, null);
+            return NO_ROW;
         }, sql, values);
     }
 
@@ -475,6 +485,8 @@ final class GuardRows {
                 }
                 try {
                     statement.execute();
+                } catch (SQLException e) {
+                    throw NO_MATCHING_KEY.equals(e.getSQLState()) ? new SQLException(LACKS_KEY, NO_MATCHING_KEY, e) : e;
                 } catch (RuntimeException | Error e) { // the driver may have stopped in the middle of a message
                     LocalTransaction.discard(connection, e);
                     throw e;
