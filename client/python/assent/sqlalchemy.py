@@ -11,7 +11,7 @@ from sqlalchemy.orm import Session, SessionTransaction, make_transient
 from . import AsyncTransaction, Transaction
 from ._errors import OutcomeUnknown, wrap_hook_errors
 from ._savepoints import has_changes
-from ._scope import REMEDY, Block, current, log, warn_once
+from ._scope import REMEDY, Block, log, warn_once
 from ._sqlalchemy_internals import JOINED, DeferredHooks, call_after_commit, check_factories, has_after_commit
 from ._transaction import BaseTransaction
 
@@ -86,11 +86,9 @@ class _Failure:
 
 
 @contextlib.contextmanager
-def _watch_commits(hooks: DeferredHooks) -> Iterator[None]:
+def _watch_commits(hooks: DeferredHooks, block: Block) -> Iterator[None]:
     """If more work has followed a commit, the application presumably wants the rollback of both."""
-    block, positions = current.get(), []
-    assert isinstance(block, Block)
-    effects = block.effects[-1]
+    effects, positions = block.effects[-1], list[int]()
     hooks.on_commit = lambda: positions.append(len(effects))
     try:
         yield
@@ -135,7 +133,7 @@ def begin(
                 _replace_engines(session, connections.values())
                 failure.watch(session)
                 with hooks.defer(session):
-                    with _watch_commits(hooks):
+                    with _watch_commits(hooks, tx._scope):
                         yield session
                     session.commit()
         _run_hooks(session, tx)
@@ -166,7 +164,7 @@ async def begin_async(
                 _replace_engines(session.sync_session, (one.sync_connection for one in connections.values()))
                 failure.watch(session.sync_session)
                 with hooks.defer(session.sync_session):
-                    with _watch_commits(hooks):
+                    with _watch_commits(hooks, tx._scope):
                         yield session
                     await session.commit()
         await session.run_sync(_run_hooks, tx)
