@@ -28,7 +28,7 @@ class ReturnedEntitiesTest {
     private static EntityManager entities;
 
     @Entity
-    @Table(name = "parcel")
+    @Table(name = "returned_parcel")
     static class Parcel {
         @Id
         int id;
@@ -69,7 +69,7 @@ class ReturnedEntitiesTest {
 
     @BeforeAll
     static void start() {
-        Service.connect(POSTGRESQL).execute("create table parcel (id int primary key, loads int); "
+        Service.connect(POSTGRESQL).execute("create table returned_parcel (id int primary key, loads int); "
                 + "create table piece (id int primary key, parcel_id int, weight int)");
         s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a",
                 "spring.main.sources=" + Depot.class.getName(), "assent.propagation.unseen-writes=warn");
@@ -85,8 +85,8 @@ class ReturnedEntitiesTest {
     private static void check(String warning, int totalWeight, boolean withPieces, Consumer<Parcel> change) {
         assertWarns(s, warning, () -> {
             int id = openAccount(POSTGRESQL);
-            Service.connect(POSTGRESQL).execute("insert into parcel values (" + id + ", 0); insert into piece values (" + id
-                    + ", " + id + ", 1)");
+            Service.connect(POSTGRESQL).execute("insert into returned_parcel values (" + id + ", 0); insert into piece values ("
+                    + id + ", " + id + ", 1)");
             s.run(true, () -> change.accept(s.context.getBean(Depot.class).load(id, withPieces)));
             assertEquals(totalWeight, Service.connect(POSTGRESQL).queryForObject(
                     "select coalesce(sum(weight), 0) from piece where parcel_id = ?", Integer.class, id));
