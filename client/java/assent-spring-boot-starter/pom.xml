@@ -75,10 +75,5 @@
       <artifactId>hibernate-core</artifactId>
       <optional>true</optional>
     </dependency>
-    <dependency>
-      <groupId>org.flywaydb</groupId>
-      <artifactId>flyway-core</artifactId>
-      <optional>true</optional>
-    </dependency>
   </dependencies>
 </project>
