@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "captured_stderr.h"
 #include "client/servers/guard_server.h"
 #include "guard_sql.h"
 #include "own_pq.h"
@@ -252,9 +253,6 @@ static void a_query_after_a_rollback_causes_one_warning(void **state)
     (void)state;
     struct assent_guard_result result;
     PGconn *conn = connect_pq();
-    FILE *log = tmpfile();
-    const int own = dup(STDERR_FILENO);
-    assert_true(log != NULL && own >= 0);
     assert_int_equal(create_pq(conn, NULL, NULL, &result), ASSENT_OK);
     exec_pq(conn,
             "create table notes (n int); "
@@ -262,17 +260,13 @@ static void a_query_after_a_rollback_causes_one_warning(void **state)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct assent_guard_call call;
         struct refusing_work work = {conn, rows[i].sql};
-        const off_t size = lseek(fileno(log), 0, SEEK_END);
         assert_int_equal(assent_guard_call_init(&call, "tcc", rows[i].gid, "01", "try"), ASSENT_OK);
-        (void)dup2(fileno(log), STDERR_FILENO);
+        const struct capture capture = capture_stderr();
         (void)run_pq(conn, &call, run_and_refuse, &work, &result);
-        (void)dup2(own, STDERR_FILENO);
+        assert_int_equal(restore_stderr(capture) > 0, rows[i].warns);
         assert_int_equal(result.verdict, ASSENT_GUARD_REFUSED);
-        assert_int_equal(lseek(fileno(log), 0, SEEK_END) > size, rows[i].warns);
     }
     assert_int_equal(number_pq(conn, "select count(*) from notes"), 2);
-    (void)close(own);
-    (void)fclose(log);
     PQfinish(conn);
 }
 

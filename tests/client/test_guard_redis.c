@@ -14,6 +14,7 @@
 #include <cmocka.h>
 
 #include "assent/guard.h"
+#include "captured_stderr.h"
 #include "client/servers/guard_server.h"
 #include "guard_vectors.h"
 
@@ -558,22 +559,15 @@ static void a_try_that_returns_false_causes_one_warning(void **state)
                 {"first", "try", "return false", true},
                 {"second", "try", "return false", false}};
     (void)state;
-    FILE *log = tmpfile();
-    const int own = dup(STDERR_FILENO);
-    assert_true(log != NULL && own >= 0);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct assent_guard_call call;
         struct assent_guard_result result;
-        const off_t size = lseek(fileno(log), 0, SEEK_END);
         assert_int_equal(assent_guard_call_init(&call, "tcc", rows[i].gid, "01", rows[i].op), ASSENT_OK);
-        (void)dup2(fileno(log), STDERR_FILENO);
+        const struct capture capture = capture_stderr();
         (void)assent_guard_redis_branch(a, &call, rows[i].lua, "balance", "", 60, &result);
-        (void)dup2(own, STDERR_FILENO);
+        assert_int_equal(restore_stderr(capture) > 0, rows[i].warns);
         assert_int_equal(result.verdict, ASSENT_GUARD_RUN);
-        assert_int_equal(lseek(fileno(log), 0, SEEK_END) > size, rows[i].warns);
     }
-    (void)close(own);
-    (void)fclose(log);
 }
 
 static void an_error_of_a_command_keeps_its_code(void **state)
