@@ -174,7 +174,8 @@ int assent_guard_call_headers(struct assent_guard_call *call,
         rc = parse_token(token, &call->token);
     if (rc != ASSENT_OK)
         return rc;
-    const char *attempt = get(data, "Assent-Attempt");
+    const char *attempt = get(data, "Assent-Attempt"), *action = get(data, "Assent-Action");
+    call->trans_type[SUCCESS_OFFSET] = (char)(action != NULL && strcmp(action, "SUCCESS") == 0);
     uint64_t number;
     if (attempt != NULL && parse_token(attempt, &number) == ASSENT_OK && number <= UINT32_MAX)
         scope_set_attempt(call, (uint32_t)number);
@@ -314,6 +315,7 @@ int assent_guard_enter(const struct assent_guard_store *store, void *db, struct 
         result->verdict = 0;
         rc = enter_plain(store, db, &row, result);
     }
+    scope_check_verdict(call, result->verdict);
     /* After an error the whole transaction is rolled back: the next attempt counts from
      * the start. */
     call->uses = rc == ASSENT_OK ? call->uses + 1 : 0;
@@ -430,6 +432,7 @@ int assent_guard_rows_enter(struct scope_rows *rows, struct assent_guard_result 
     result->verdict = class == ASSENT_GUARD_CLASS_TRY       ? ASSENT_GUARD_RUN
                       : class == ASSENT_GUARD_CLASS_CONFIRM ? ASSENT_GUARD_NO_TRY
                                                             : ASSENT_GUARD_EMPTY;
+    scope_check_verdict(call, result->verdict);
     return ASSENT_OK;
 }
 

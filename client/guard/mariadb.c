@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "assent/guard.h"
 #include "client/guard/kept_writes.h"
@@ -144,7 +145,11 @@ static uint64_t hash_text(uint64_t hash, const char *text)
 }
 
 #define LACKS_KEY  "lacks its unique key, as after a copy or partitioning by time: add it"
+#define CONFUSES   "takes different ids for one: give it a binary collation, and no further unique key"
 #define DELIMITERS "`\"(), \n"
+/* Compares bytes, whatever the column's character set and collation are. */
+#define IS_SAME(column) "convert(" column " using utf8mb4) = cast(%s as binary)"
+#define ROW_COLUMNS     GUARD_SQL_PUT_COLUMNS ", " IS_SAME("xid") " and " IS_SAME("branch")
 
 /* `columns` is the rest of a line that defines a key.  `name` ends at a delimiter. */
 static bool has_column(const char *columns, const char *name)
@@ -223,7 +228,8 @@ static int show_table(MYSQL *conn, const char *table, MYSQL_RES **rows, struct a
     return rc;
 }
 
-/* The tables that have passed are remembered by a hash; one that is displaced is only checked again. */
+/* The tables that have passed are remembered by a hash, which includes the minute, because a migration may
+ * drop the key.  One that is displaced is only checked again. */
 static _Atomic uint64_t passed[KEYED_TABLES];
 
 static int report_defect(const char *table, const char *defect, struct assent_guard_result *result)
@@ -237,8 +243,9 @@ static int report_defect(const char *table, const char *defect, struct assent_gu
 static int check_table(MYSQL *conn, const char *table, const char *column, uint64_t *unchecked,
                        struct assent_guard_result *result)
 {
-    const uint64_t hash = hash_text(
-        hash_text(hash_text(hash_text(conn->port, conn->host), conn->unix_socket), conn->db), table);
+    const uint64_t seed = (uint64_t)(time(NULL) / 60) << 16 | conn->port;
+    const uint64_t hash =
+        hash_text(hash_text(hash_text(hash_text(seed, conn->host), conn->unix_socket), conn->db), table);
     MYSQL_RES *rows = NULL;
     if (passed[hash % KEYED_TABLES] == hash)
         return ASSENT_OK;
@@ -300,18 +307,22 @@ static int mariadb_reason(void *db, const struct assent_guard_barrier *row,
                           char reason[ASSENT_GUARD_WORD_BYTES_MAX + 1], struct assent_guard_result *result)
 {
     const struct guard_mariadb *m = db;
-    char sql[2048], limit[64], t[4][LITERAL_BYTES];
+    char sql[2560], limit[64], t[4][LITERAL_BYTES];
     MYSQL_RES *answer = NULL;
     snprintf(sql, sizeof sql,
-             "%sselect reason from %s where gid = %s and branch_id = %s and op = %s and barrier_id = %s "
-             "lock in share mode",
-             wait_limit(m, limit), row->table, literal(t[0], row->gid), literal(t[1], row->branch),
-             literal(t[2], row->op), literal(t[3], row->barrier_id));
+             "%sselect reason, " IS_SAME("gid") " and " IS_SAME(
+                 "branch_id") " from %s "
+                              "where gid = %s and branch_id = %s and op = %s and barrier_id = %s lock in "
+                              "share mode",
+             wait_limit(m, limit), literal(t[0], row->gid), literal(t[1], row->branch), row->table, t[0],
+             t[1], literal(t[2], row->op), literal(t[3], row->barrier_id));
     int rc = run(m->conn, sql, &answer, result);
     if (rc != ASSENT_OK)
         return rc;
     MYSQL_ROW cells = mysql_fetch_row(answer);
-    if (cells != NULL && cells[0] != NULL)
+    if (cells != NULL && *cells[1] != '1')
+        rc = report_defect(row->table, CONFUSES, result);
+    else if (cells != NULL && cells[0] != NULL)
         snprintf(reason, ASSENT_GUARD_WORD_BYTES_MAX + 1, "%s", cells[0]);
     else
         rc = ASSENT_BUSY; /* it went away between the two statements: ask again */
@@ -324,8 +335,8 @@ static const char *branch_table(const struct assent_guard_call *call)
     return call->table != NULL ? call->table : ASSENT_GUARD_BRANCH_TABLE;
 }
 
-/* Run a statement that gives at most one row (state, token[, calls]). */
-static int row_run(MYSQL *conn, const char *sql, struct assent_guard_row *row, long *calls,
+/* Run a statement that gives at most one row of ROW_COLUMNS. */
+static int row_run(MYSQL *conn, const char *table, const char *sql, struct assent_guard_row *row, long *calls,
                    struct assent_guard_result *result)
 {
     MYSQL_RES *answer = NULL;
@@ -337,11 +348,21 @@ static int row_run(MYSQL *conn, const char *sql, struct assent_guard_row *row, l
     if (cells != NULL) {
         row->state = (enum assent_guard_state)strtol(cells[0], NULL, 10);
         row->token = strtoull(cells[1], NULL, 10);
-        if (calls != NULL)
-            *calls = strtol(cells[2], NULL, 10);
+        *calls = strtol(cells[2], NULL, 10);
+        if (*cells[3] != '1')
+            rc = report_defect(table, CONFUSES, result);
     }
     mysql_free_result(answer);
-    return ASSENT_OK;
+    return rc;
+}
+
+static int lock_row(MYSQL *conn, const struct assent_guard_call *call, struct assent_guard_row *row,
+                    long *calls, struct assent_guard_result *result)
+{
+    char sql[2048], t[2][LITERAL_BYTES];
+    snprintf(sql, sizeof sql, GUARD_SQL_LOCK(ROW_COLUMNS, "%s", "%s", "%s"), literal(t[0], call->gid),
+             literal(t[1], call->branch), branch_table(call), t[0], t[1]);
+    return row_run(conn, branch_table(call), sql, row, calls, result);
 }
 
 /* `calls` is 1 only for the statement that made the row; updating it takes the exclusive lock
@@ -352,23 +373,22 @@ static int mariadb_put(void *db, const struct assent_guard_call *call, enum asse
 {
     const struct guard_mariadb *m = db;
     char sql[2048], limit[64], t[2][LITERAL_BYTES];
-    const bool returns = mariadb_connection(m->conn);
     long calls = 0;
     uint64_t unchecked = 0;
     int rc = check_table(m->conn, branch_table(call), "xid", &unchecked, result);
     if (rc != ASSENT_OK)
         return rc;
-    snprintf(sql, sizeof sql, "%s" GUARD_SQL_MYSQL_PUT("%s", "%s", "%s", "%d", "%" PRIu64) "%s",
-             wait_limit(m, limit), branch_table(call), literal(t[0], call->gid), literal(t[1], call->branch),
-             (int)state, call->token, returns ? GUARD_SQL_RETURNING : "");
-    if (!returns) {
-        rc = run(m->conn, sql, NULL, result);
-        if (rc != ASSENT_OK)
-            return rc;
-        snprintf(sql, sizeof sql, GUARD_SQL_LOCK(GUARD_SQL_PUT_COLUMNS, "%s", "%s", "%s"), branch_table(call),
-                 t[0], t[1]);
+    const size_t size = (size_t)snprintf(
+        sql, sizeof sql, "%s" GUARD_SQL_MYSQL_PUT("%s", "%s", "%s", "%d", "%" PRIu64), wait_limit(m, limit),
+        branch_table(call), literal(t[0], call->gid), literal(t[1], call->branch), (int)state, call->token);
+    if (mariadb_connection(m->conn)) {
+        snprintf(sql + size, sizeof sql - size, " returning " ROW_COLUMNS, t[0], t[1]);
+        rc = row_run(m->conn, branch_table(call), sql, row, &calls, result);
+    } else if ((rc = run(m->conn, sql, NULL, result)) == ASSENT_OK) {
+        rc = lock_row(m->conn, call, row, &calls, result);
     }
-    rc = row_run(m->conn, sql, row, &calls, result);
+    if (rc == ASSENT_OK && !row->found) /* another key has matched */
+        rc = report_defect(branch_table(call), CONFUSES, result);
     row->found = calls != 1;
     if (rc != ASSENT_OK || unchecked == 0)
         return rc;
@@ -381,10 +401,8 @@ static int mariadb_lock(void *db, const struct assent_guard_call *call, struct a
                         struct assent_guard_result *result)
 {
     const struct guard_mariadb *m = db;
-    char sql[1024], t[2][LITERAL_BYTES];
-    snprintf(sql, sizeof sql, GUARD_SQL_LOCK("state, token", "%s", "%s", "%s"), branch_table(call),
-             literal(t[0], call->gid), literal(t[1], call->branch));
-    return row_run(m->conn, sql, row, NULL, result);
+    long calls;
+    return lock_row(m->conn, call, row, &calls, result);
 }
 
 static int mariadb_set(void *db, const struct assent_guard_call *call, enum assent_guard_state state,

@@ -259,6 +259,7 @@ static int verdict_of(const struct assent_guard_call *call, const char *word,
     for (int v = ASSENT_GUARD_RUN; v <= ASSENT_GUARD_REFUSED; v++) {
         if (strcmp(word, assent_guard_verdict_name((enum assent_guard_verdict)v)) == 0) {
             result->verdict = (enum assent_guard_verdict)v;
+            scope_check_verdict(call, result->verdict);
             return ASSENT_OK;
         }
     }

@@ -8,6 +8,7 @@
 #define GUARD_SCOPE_H
 
 #include "assent/guard.h"
+#include "client/guard/warning.h"
 #include "common/codec/incarnation.h"
 
 /* struct assent_guard_call cannot grow, so the scope is kept at the end of `trans_type`. */
@@ -17,6 +18,20 @@
 static inline const char *scope_get(const struct assent_guard_call *call)
 {
     return strlen(call->trans_type) < SCOPE_OFFSET ? call->trans_type + SCOPE_OFFSET : "";
+}
+
+/* The byte before the scope is set if the header Assent-Action says SUCCESS. */
+#define SUCCESS_OFFSET (SCOPE_OFFSET - 1)
+
+static inline void scope_check_verdict(const struct assent_guard_call *call,
+                                       enum assent_guard_verdict verdict)
+{
+    static atomic_flag has_warned = ATOMIC_FLAG_INIT;
+    if (verdict == ASSENT_GUARD_EMPTY && strlen(call->trans_type) < SUCCESS_OFFSET &&
+        call->trans_type[SUCCESS_OFFSET] != 0)
+        warning_print_once(&has_warned, call->gid, call->branch,
+                           "the guard skips this compensation, although its action has succeeded: guard the "
+                           "action in the same table, and keep its row until the transaction has ended");
 }
 
 /* The header Assent-Attempt is kept likewise at the end of `op`; 0: unknown. */

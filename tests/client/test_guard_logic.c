@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "assent/guard.h"
+#include "captured_stderr.h"
 
 /* A database of a few rows; `fail_at` makes the n-th statement fail with `fail_code`. */
 struct fake {
@@ -363,6 +364,28 @@ static void calls_are_read_from_headers(void **state)
     assert_int_equal(assent_guard_call_headers(&call, header_get, none), ASSENT_INVALID);
 }
 
+static void a_skipped_compensation_of_a_successful_action_causes_a_warning(void **state)
+{
+    static const struct {
+        const char *action;
+        bool has_row, warns;
+    } rows[] = {{NULL, false, false}, {"SUCCESS", true, false}, {"SUCCESS", false, true}};
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const char *pairs[] = {"Assent-Xid", "g",          "Assent-Branch", "01",
+                               "Assent-Op",  "compensate", "Assent-Action", rows[i].action,
+                               NULL};
+        struct fake f = {.open = true, .guard = {ASSENT_GUARD_TRIED, 0, rows[i].has_row}};
+        struct assent_guard_call call;
+        struct assent_guard_result result;
+        assert_int_equal(assent_guard_call_headers(&call, header_get, (void *)pairs), ASSENT_OK);
+        const struct capture capture = capture_stderr();
+        (void)assent_guard_branch(&store, &f, &call, &result);
+        assert_int_equal(restore_stderr(capture) > 0, rows[i].warns);
+        assert_int_equal(result.verdict, rows[i].has_row ? ASSENT_GUARD_RUN : ASSENT_GUARD_EMPTY);
+    }
+}
+
 static void an_incarnation_is_checked_and_changes_no_public_member(void **state)
 {
     (void)state;
@@ -408,6 +431,7 @@ int main(void)
         cmocka_unit_test(a_lock_waited_for_in_vain_is_undecided),
         cmocka_unit_test(calls_are_read_from_query_strings),
         cmocka_unit_test(calls_are_read_from_headers),
+        cmocka_unit_test(a_skipped_compensation_of_a_successful_action_causes_a_warning),
         cmocka_unit_test(an_incarnation_is_checked_and_changes_no_public_member),
         cmocka_unit_test(names_of_tables_cannot_carry_statements),
     };

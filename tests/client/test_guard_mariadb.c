@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "captured_stderr.h"
@@ -153,6 +154,73 @@ static void a_table_without_transactions_is_refused(void **state)
     }
     assert_int_equal(number_mariadb(conn, "select count(*) from myisam_branch"), 0);
     assert_int_equal(number_mariadb(conn, "select find_in_set('ANSI', @@sql_mode) > 0"), 1);
+    mysql_close(conn);
+}
+
+static int enter_table(MYSQL *conn, bool is_barrier, const char *gid, const char *op,
+                       struct assent_guard_result *result)
+{
+    struct assent_guard_call call;
+    assert_int_equal(assent_guard_call_init(&call, "tcc", gid, "01", op), ASSENT_OK);
+    call.table = is_barrier ? "lax_barrier" : "lax_branch";
+    exec_mariadb(conn, "begin");
+    const int rc = is_barrier ? assent_guard_mariadb_enter(conn, &call, result)
+                              : assent_guard_mariadb_branch(conn, &call, result);
+    exec_mariadb(conn, rc == ASSENT_OK ? "commit" : "rollback");
+    return rc;
+}
+
+static void a_table_that_takes_two_ids_for_one_is_refused(void **state)
+{
+    static const struct {
+        const char *gid, *op;
+        enum assent_guard_verdict verdict; /* 0: refused */
+    } rows[] = {{"\xc3\xa9t\xc3\xa9", "try", ASSENT_GUARD_RUN},
+                {"\xc3\xa9t\xc3\xa9", "try", ASSENT_GUARD_DUPLICATE},
+                {"\xc3\x89T\xc3\x89", "try", 0},
+                {"\xc3\xa9t\xc3\xa9 ", "try", 0},
+                {"\xc3\xa9t\xc3\xa9", "confirm", ASSENT_GUARD_RUN},
+                {"\xc3\x89T\xc3\x89", "confirm", 0}};
+    (void)state;
+    MYSQL *conn = connect_mariadb();
+    exec_mariadb(conn, "create table lax_branch like " ASSENT_GUARD_BRANCH_TABLE);
+    exec_mariadb(conn, "create table lax_barrier like " ASSENT_GUARD_BARRIER_TABLE);
+    exec_mariadb(conn, "alter table lax_branch convert to character set utf8mb4 collate utf8mb4_general_ci");
+    exec_mariadb(conn, "alter table lax_barrier convert to character set latin1");
+    for (size_t i = 0; i < 2 * (sizeof rows / sizeof rows[0]); i++) {
+        struct assent_guard_result result;
+        const int rc = enter_table(conn, i % 2, rows[i / 2].gid, rows[i / 2].op, &result);
+        assert_int_equal(result.verdict, rows[i / 2].verdict);
+        assert_int_equal(rc, rows[i / 2].verdict != 0 ? ASSENT_OK : ASSENT_CORRUPT);
+        assert_true(rc == ASSENT_OK || strstr(result.detail, "takes different ids for one") != NULL);
+    }
+    mysql_close(conn);
+}
+
+static time_t skipped_s;
+
+/* It replaces the C library's. */
+time_t time(time_t *timer)
+{
+    struct timespec now;
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    if (timer != NULL)
+        *timer = now.tv_sec + skipped_s;
+    return now.tv_sec + skipped_s;
+}
+
+static void a_key_that_is_dropped_is_noticed_within_a_minute(void **state)
+{
+    (void)state;
+    struct assent_guard_result result;
+    MYSQL *conn = connect_mariadb();
+    exec_mariadb(conn, "drop table if exists lax_branch");
+    exec_mariadb(conn, "create table lax_branch like " ASSENT_GUARD_BRANCH_TABLE);
+    assert_int_equal(enter_table(conn, false, "dropped", "try", &result), ASSENT_OK);
+    exec_mariadb(conn, "alter table lax_branch drop primary key");
+    skipped_s += 60;
+    assert_int_equal(enter_table(conn, false, "dropped", "try", &result), ASSENT_CORRUPT);
+    assert_non_null(strstr(result.detail, "lacks its unique key"));
     mysql_close(conn);
 }
 
@@ -396,6 +464,8 @@ int main(int argc, char **argv)
                                        cmocka_unit_test(a_session_made_anew_is_not_trusted),
                                        cmocka_unit_test(a_copy_without_its_key_is_refused),
                                        cmocka_unit_test(a_table_without_transactions_is_refused),
+                                       cmocka_unit_test(a_table_that_takes_two_ids_for_one_is_refused),
+                                       cmocka_unit_test(a_key_that_is_dropped_is_noticed_within_a_minute),
                                        cmocka_unit_test(a_write_that_no_rollback_undoes_causes_one_warning),
                                        cmocka_unit_test(the_first_call_on_a_table_takes_no_snapshot),
                                        cmocka_unit_test(the_status_of_the_transaction_comes_from_the_server),

@@ -570,6 +570,31 @@ static void a_try_that_returns_false_causes_one_warning(void **state)
     }
 }
 
+static const char *get_compensation_header(void *action, const char *name)
+{
+    return strcmp(name, "Assent-Action") == 0 ? action
+           : strcmp(name, "Assent-Op") == 0   ? "compensate"
+                                              : get_header(NULL, name);
+}
+
+/* As when the action's key has expired. */
+static void a_skipped_compensation_of_a_successful_action_causes_a_warning(void **state)
+{
+    (void)state;
+    for (int has_succeeded = 0; has_succeeded <= 1; has_succeeded++) {
+        struct assent_guard_call call;
+        struct assent_guard_result result;
+        number(a, "FLUSHALL");
+        assert_int_equal(
+            assent_guard_call_headers(&call, get_compensation_header, has_succeeded ? "SUCCESS" : NULL),
+            ASSENT_OK);
+        const struct capture capture = capture_stderr();
+        (void)assent_guard_redis_branch(a, &call, "", "balance", "", 60, &result);
+        assert_int_equal(restore_stderr(capture) > 0, has_succeeded);
+        assert_int_equal(result.verdict, ASSENT_GUARD_EMPTY);
+    }
+}
+
 static void an_error_of_a_command_keeps_its_code(void **state)
 {
     struct assent_guard_call call;
@@ -711,6 +736,7 @@ int main(void)
         CLAIM(a_refusal_may_be_retried_with_the_same_call),
         CLAIM(the_counters_of_a_failed_effect_are_counted_back),
         CLAIM(an_error_of_a_command_keeps_its_code),
+        CLAIM(a_skipped_compensation_of_a_successful_action_causes_a_warning),
     };
     signal(SIGPIPE, SIG_IGN); /* hiredis writes to connections the server has closed */
     guard_server_start(&server, GUARD_SERVER_REDIS);
