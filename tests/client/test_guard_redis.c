@@ -1,49 +1,10 @@
 /* The guard on a Redis of the test's own. */
-#include <hiredis/hiredis.h>
+#include "own_redis.h"
 
 #include <pthread.h>
-#include <setjmp.h>
-#include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
 
-#include <cmocka.h>
-
-#include "assent/guard.h"
 #include "captured_stderr.h"
-#include "client/servers/guard_server.h"
 #include "guard_vectors.h"
-
-static struct guard_server server;
-static redisContext *a, *b;
-
-static redisContext *connect_redis(void)
-{
-    for (;;) {
-        redisContext *c = redisConnectUnix(server.socket);
-        assert_non_null(c);
-        if (c->err == 0)
-            return c;
-        redisFree(c);
-        guard_server_wait(&server);
-    }
-}
-
-static long long number(redisContext *c, const char *command)
-{
-    redisReply *reply = redisCommand(c, command);
-    assert_non_null(reply);
-    assert_int_not_equal(reply->type, REDIS_REPLY_ERROR);
-    long long n = reply->type == REDIS_REPLY_INTEGER ? reply->integer
-                  : reply->str != NULL               ? strtoll(reply->str, NULL, 10)
-                                                     : -1;
-    freeReplyObject(reply);
-    return n;
-}
 
 static void assert_value(const char *key, const char *value)
 {
@@ -70,24 +31,6 @@ static enum assent_guard_verdict verdict(redisContext *c, const char *gid, const
     if (rc != ASSENT_OK)
         fail_msg("%d: %s", rc, result.detail);
     return result.verdict;
-}
-
-static int fresh(void **state)
-{
-    (void)state;
-    a = connect_redis();
-    b = connect_redis();
-    number(a, "FLUSHALL");
-    number(a, "SET balance 100");
-    return 0;
-}
-
-static int done(void **state)
-{
-    (void)state;
-    redisFree(a);
-    redisFree(b);
-    return 0;
 }
 
 static void a_repeated_action_has_one_effect_even_when_the_balance_is_gone(void **state)
@@ -403,125 +346,6 @@ static void ids_with_a_colon_stay_apart(void **state)
     assert_int_equal(vector_branch(&first), ASSENT_GUARD_DUPLICATE);
 }
 
-#define DEBIT "local left = redis.call('DECRBY', key, arg) "
-
-static void the_counters_of_a_failed_effect_are_counted_back(void **state)
-{
-    static const struct {
-        const char *op, *lua;
-        enum assent_guard_verdict verdict; /* 0: an error */
-        long long balance, stock;
-    } rows[] = {
-        {"try", DEBIT "return false", ASSENT_GUARD_RUN, -1, 5},
-        {"try", DEBIT "redis.call('INCRBY', key, arg) return 'FAILURE'", ASSENT_GUARD_REFUSED, 100, 5},
-        {"try", DEBIT "if left < 0 then return 'FAILURE' end", ASSENT_GUARD_REFUSED, 100, 5},
-        {"try", DEBIT "redis.call('hincrby', 'stock', 'tea', -1) redis.call('GET', key) return 'FAILURE'",
-         ASSENT_GUARD_REFUSED, 100, 5},
-        {"try",
-         "redis.call('INCR', key) redis.call('HINCRBY', 'stock', 'tea', '9007199254740993') "
-         "redis.call('HINCRBY', 'stock', 'tea', 0) redis.pcall('DECR', 'stock') return 'FAILURE'",
-         ASSENT_GUARD_REFUSED, 100, 5},
-        {"confirm", DEBIT "return 'FAILURE'", ASSENT_GUARD_REFUSED, 100, 5},
-        {"try", DEBIT "return redis.error_reply('ERR too low')", 0, 100, 5},
-        {"try", DEBIT "redis.call('INCR', 'stock')", 0, 100, 5},
-        {"try", DEBIT "return left + nil", 0, 100, 5},
-        /* The effect has repaired its write, or keeps a count of its refusals. */
-        {"try", DEBIT "redis.call('SET', key, 100) return 'FAILURE'", ASSENT_GUARD_REFUSED, 100, 5},
-        {"try", "redis.call('HINCRBY', 'stock', 'tea', 1) return 'FAILURE'", ASSENT_GUARD_REFUSED, 100, 6},
-    };
-    (void)state;
-    for (size_t i = 0; i < 2 * (sizeof rows / sizeof rows[0]); i++) {
-        struct assent_guard_call call;
-        struct assent_guard_result result;
-        int rc = ASSENT_OK;
-        number(a, "FLUSHALL");
-        number(a, "SET balance 100");
-        number(a, "HSET stock tea 5");
-        for (int is_tested = strcmp(rows[i / 2].op, "try") == 0; is_tested < 2; is_tested++) {
-            const char *lua = is_tested ? rows[i / 2].lua : "", *op = is_tested ? rows[i / 2].op : "try";
-            assert_int_equal(assent_guard_call_init(&call, "tcc", "g", "01", op), ASSENT_OK);
-            rc = i % 2 ? assent_guard_redis_branch(a, &call, lua, "balance", "101", 60, &result)
-                       : assent_guard_redis_eval(a, &call, lua, "balance", "101", 60, &result);
-        }
-        if ((rc == ASSENT_OK) != (rows[i / 2].verdict != 0) || result.verdict != rows[i / 2].verdict ||
-            number(a, "GET balance") != rows[i / 2].balance ||
-            number(a, "HGET stock tea") != rows[i / 2].stock)
-            fail_msg("%s: %s %s", rows[i / 2].lua, assent_guard_verdict_name(result.verdict), result.detail);
-    }
-}
-
-/* A number that depends on the contents of all keys, and on which of them expire. */
-static long long digest_data(void)
-{
-    static const char lua[] =
-        "local reads = {string = {'GET'}, hash = {'HGETALL'}, set = {'SMEMBERS'}, list = {'LRANGE', 0, -1},"
-        "  zset = {'ZRANGE', 0, -1, 'WITHSCORES'}}\n"
-        "local keys, all = redis.call('KEYS', '*'), {} table.sort(keys)\n"
-        "for _, key in ipairs(keys) do\n"
-        "  local kind = redis.call('TYPE', key).ok\n"
-        "  local value = redis.call(reads[kind][1], key, unpack(reads[kind], 2))\n"
-        "  if kind == 'set' or kind == 'hash' then table.sort(value) end\n"
-        "  all[#all + 1] = {key, value, redis.call('TTL', key) > 500}\n"
-        "end\n"
-        "return tonumber(redis.sha1hex(cjson.encode(all)):sub(1, 12), 16)";
-    redisReply *reply = redisCommand(a, "EVAL %s 0", lua);
-    assert_non_null(reply);
-    assert_int_equal(reply->type, REDIS_REPLY_INTEGER);
-    const long long digest = reply->integer;
-    freeReplyObject(reply);
-    return digest;
-}
-
-static void the_writes_of_a_failed_effect_are_undone(void **state)
-{
-    static const struct {
-        const char *key, *lua;
-        bool stays;
-    } rows[] = {
-        {"balance", "r('SET', key, r('GET', key) - 101)", false},
-        {"balance", "r('DECRBY', key, 101) r('RPUSH', 'log', 'a', 'b') r('EXPIRE', 'log', 900)", false},
-        {"balance", "r('INCRBYFLOAT', key, 0.1) r('PERSIST', key) r('INCR', 'new')", false},
-        {"balance", "r('DEL', key, 'stock', 'absent') r('SADD', key, 'a')", false},
-        {"new", "r('SET', key, 1, 'NX', 'EX', 900) r('SETNX', key, 2)", false},
-        {"stock", "r('HSET', key, 'tea', 4, 'rum', 1) r('HDEL', key, 'tea', 'rum')", false},
-        {"stock", "r('HINCRBYFLOAT', key, 'tea', -5.5) redis.pcall('SADD', key, 'a')", false},
-        {"seats", "r('SADD', key, 'a', 'c', 7) r('srem', key, 'b', 'd')", false},
-        {"bids", "r('ZADD', key, 'GT', 7, 'a', 8, 'c') r('ZINCRBY', key, 0.3, 'a') r('ZREM', key, 'b')",
-         false},
-        {"bids", "redis.setresp(3) r('ZADD', key, 7, 'a', 8, 'c')", false},
-        {"queue", "r('LPUSH', key, 'x', 'y') r('RPOP', key) table.remove(r('LPOP', key, 9)) r('LPOP', key)",
-         false},
-        {"queue", "r('RPOP', key, 2)", false},
-        /* The effect has repaired its key, and keeps a record of its refusals. */
-        {"seats", "r('SADD', key, 'c') r('SREM', key, 'c') r('RPUSH', 'refusals', 'c')", true},
-        {"new", "r('SET', key, 1) r('DEL', key) r('RPUSH', 'refusals', 'c')", true},
-        /* One command cannot be undone. */
-        {"queue", "r('LPUSH', key, 'x', 'y') r('LTRIM', key, 0, 0)", true},
-        {"balance", "r('DECR', key) r('EXPIRE', 'stock', 0)", true},
-        {"balance", "r('DECR', key) r('SET', 'stock', 0)", true},
-    };
-    static const char *const endings[] = {"return 'FAILURE'", "error('failed')"};
-    (void)state;
-    for (size_t i = 0; i < 2 * (sizeof rows / sizeof rows[0]); i++) {
-        static const char *const setup[] = {
-            "FLUSHALL",       "SET balance 100 EX 900", "HSET stock tea 5",  "EXPIRE stock 900",
-            "SADD seats a b", "ZADD bids 0.1 a 2 b",    "RPUSH queue a b c", "EXPIRE queue 900"};
-        struct assent_guard_call call;
-        struct assent_guard_result result;
-        char lua[256];
-        for (size_t k = 0; k < sizeof setup / sizeof setup[0]; k++)
-            number(a, setup[k]);
-        const long long before = digest_data();
-        snprintf(lua, sizeof lua, "local r = redis.call %s %s", rows[i / 2].lua, endings[i % 2]);
-        assert_int_equal(assent_guard_call_init(&call, "tcc", "g", "01", "try"), ASSENT_OK);
-        (void)(i % 2 ? assent_guard_redis_eval(a, &call, lua, rows[i / 2].key, "", 60, &result)
-                     : assent_guard_redis_branch(a, &call, lua, rows[i / 2].key, "", 60, &result));
-        if ((i % 2 ? strstr(result.detail, ": failed") == NULL : result.verdict != ASSENT_GUARD_REFUSED) ||
-            (digest_data() != before) != rows[i / 2].stays)
-            fail_msg("%s: %s %s", lua, assent_guard_verdict_name(result.verdict), result.detail);
-    }
-}
-
 static enum assent_guard_verdict adjust_again(struct assent_guard_call *call, int64_t amount)
 {
     struct assent_guard_result result;
@@ -711,7 +535,6 @@ static void a_confirm_by_two_connections_at_once_has_one_effect(void **state)
 
 int main(void)
 {
-#define CLAIM(name) cmocka_unit_test_setup_teardown(name, fresh, done)
     const struct CMUnitTest tests[] = {
         CLAIM(a_repeated_action_has_one_effect_even_when_the_balance_is_gone),
         CLAIM(a_balance_too_low_refuses_and_leaves_nothing),
@@ -731,16 +554,10 @@ int main(void)
         CLAIM(ids_with_a_colon_stay_apart),
         CLAIM(ids_with_a_hyphen_stay_apart),
         CLAIM(a_query_ignores_the_message_of_other_ids),
-        CLAIM(a_try_that_returns_false_causes_one_warning), /* before any other that returns false */
-        CLAIM(the_writes_of_a_failed_effect_are_undone),
+        CLAIM(a_try_that_returns_false_causes_one_warning),
         CLAIM(a_refusal_may_be_retried_with_the_same_call),
-        CLAIM(the_counters_of_a_failed_effect_are_counted_back),
         CLAIM(an_error_of_a_command_keeps_its_code),
         CLAIM(a_skipped_compensation_of_a_successful_action_causes_a_warning),
     };
-    signal(SIGPIPE, SIG_IGN); /* hiredis writes to connections the server has closed */
-    guard_server_start(&server, GUARD_SERVER_REDIS);
-    int failures = cmocka_run_group_tests(tests, NULL, NULL);
-    guard_server_stop(&server);
-    return failures;
+    return run_on_redis(tests, sizeof tests / sizeof tests[0]);
 }

@@ -3,7 +3,7 @@ add_library(databases_world STATIC databases/databases_world.c databases/world_a
 target_include_directories(databases_world PUBLIC databases ${CMAKE_SOURCE_DIR}/tests/lib)
 target_link_libraries(databases_world PUBLIC guard_server assent_databases assent_at PkgConfig::CMOCKA Threads::Threads)
 foreach(kind postgresql mariadb mysql)
-    foreach(part "" _try _at _tls _broken _evidence _identity)
+    foreach(part "" _try _parameters _at _tls _broken _evidence _identity)
         set(name test_databases${part}_${kind})
         assent_test(${name} databases/test_databases${part}.c LIBS databases_world assent_at LABEL database)
         target_compile_definitions(${name} PRIVATE TEST_KIND="${kind}")
