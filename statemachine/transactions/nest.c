@@ -104,22 +104,25 @@ bool nest_kept(struct store_txn *store, const struct txn *t)
     return false;
 }
 
+enum search { SEARCH_ALL, SEARCH_ABOVE_STOPPED, SEARCH_XA_ABOVE_STOPPED };
+
 static bool find_unfinished(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
-                            bool below_stopped, struct store_key *found)
+                            enum search search, struct store_key *found)
 {
     uint32_t n;
     bool has_found = false;
-    if (t->status == TXN_STOPPED && !below_stopped)
+    if (t->status == TXN_STOPPED && search != SEARCH_ALL)
         return false;
     struct store_key *list = nest_list_children(store, xid, t, &n);
     for (uint32_t i = 0; i < n && !has_found; i++) {
         struct txn child;
         if (!txn_load(store, key_bytes(&list[i]), &child))
             continue;
-        if (!txn_ended(child.status) && found != NULL)
+        has_found = !txn_ended(child.status) &&
+                    (search != SEARCH_XA_ABOVE_STOPPED || (child.mode == TXN_MODE_XA && child.branches > 0));
+        if (has_found && found != NULL)
             *found = list[i];
-        has_found = !txn_ended(child.status) ||
-                    find_unfinished(store, key_bytes(&list[i]), &child, below_stopped, found);
+        has_found = has_found || find_unfinished(store, key_bytes(&list[i]), &child, search, found);
     }
     free(list);
     return has_found;
@@ -127,13 +130,13 @@ static bool find_unfinished(struct store_txn *store, struct assent_bytes xid, co
 
 bool nest_has_unfinished(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
 {
-    return find_unfinished(store, xid, t, true, NULL);
+    return find_unfinished(store, xid, t, SEARCH_ALL, NULL);
 }
 
 bool nest_find_unfinished(struct store_txn *store, struct assent_bytes xid, const struct txn *t,
                           struct store_key *found)
 {
-    return find_unfinished(store, xid, t, false, found);
+    return find_unfinished(store, xid, t, SEARCH_ABOVE_STOPPED, found);
 }
 
 struct store_key nest_find_top(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
@@ -216,19 +219,7 @@ static bool has_unfinished_step_owner(struct store_txn *store, const struct txn 
 
 bool nest_has_open_xa(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
 {
-    uint32_t n;
-    bool found = false;
-    if (t->status == TXN_STOPPED)
-        return false;
-    struct store_key *list = nest_list_children(store, xid, t, &n);
-    for (uint32_t i = 0; i < n && !found; i++) {
-        struct txn child;
-        found = txn_load(store, key_bytes(&list[i]), &child) &&
-                ((child.mode == TXN_MODE_XA && child.branches > 0 && !txn_ended(child.status)) ||
-                 nest_has_open_xa(store, key_bytes(&list[i]), &child));
-    }
-    free(list);
-    return found;
+    return find_unfinished(store, xid, t, SEARCH_XA_ABOVE_STOPPED, NULL);
 }
 
 /* A saga that may still be turned back keeps them only for work that others cannot see yet, because its
