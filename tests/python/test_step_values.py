@@ -282,6 +282,22 @@ def test_a_field_that_is_computed_anew_for_a_callback_is_reported(sqlite, caplog
         assent.testing.check_steps(act, lambda: sqlite.run("select id from account"))
 
 
+@pytest.mark.parametrize("fields, report", [
+    ({"count": (int, 1), "note": (str, "")}, ""), ({}, ""), ({"quantity": (int, 1)}, "logged"),
+    ({"quantity": (int, 1), "note": (str, "")}, "logged"),
+    ({"quantity": (int, pydantic.Field(1, validation_alias=pydantic.AliasChoices("quantity", "count"))), "note": (str, "")}, "")])
+@pytest.mark.parametrize("is_nested", [False, True])
+def test_a_renamed_field_of_a_model_is_reported(caplog, fields, report, is_nested):
+    def declare(fields):
+        line = pydantic.create_model("Line", item=(str, "book"), **fields)
+        return pydantic.create_model("Order", lines=(list[line], ...)) if is_nested else line
+
+    old = declare({"count": (int, 1)})
+    stored = _values.store(old(lines=[{"count": 3}]) if is_nested else old(count=3), [old])
+    with stacks.expect_report(report, "gets the default of Line", caplog):
+        _values.load(stored, declare(fields))
+
+
 def test_two_types_may_have_the_same_name():
     values = [enum.Enum("Status", "pending paid").pending, enum.Enum("Status", "paid pending").paid]
     _values.check_names(values, _values.store_names(values)[_values.NAMES])

@@ -170,9 +170,31 @@ def dump_model(value: Any) -> Any:
     return {MODEL: data, UNSET: unset} if unset else data
 
 
+def count_keys(data: Any) -> int:
+    if isinstance(data, dict):
+        return len(data) + sum(map(count_keys, data.values()))
+    return sum(map(count_keys, data)) if isinstance(data, list) else 0
+
+
+def check_renamed(data: Any, value: Any) -> None:
+    """A model ignores a stored field that it no longer has.  Another release may also have dropped one and added one."""
+    defaulted = [
+        f"{type(model).__name__}.{name}"
+        for _, model in find_models(value)
+        for name, field in type(model).model_fields.items()
+        if name not in model.model_fields_set and not field.exclude
+    ]
+    if defaulted and count_keys(data) > count_keys(value.model_dump(mode="json", round_trip=True, exclude_unset=True)):
+        warn_once(
+            f"a step's callback gets the default of {defaulted[0]}, and not every value that the step stored: accept "
+            "the former name of a renamed field with AliasChoices"
+        )
+
+
 def load_model(data: Any, kind: Any) -> Any:
     data, unset = (data[MODEL], data[UNSET]) if isinstance(data, dict) and data.keys() == {MODEL, UNSET} else (data, {})
     value = kind.model_validate_json(json.dumps(data))
+    check_renamed(data, value)
     for path, model in find_models(value) if unset else ():
         model.model_fields_set.difference_update(unset.get(path, ()))
     return value
