@@ -284,7 +284,7 @@ def test_only_a_signed_header_joins(caller, service, client):
             assert caller.repeat(request).status_code == status
         assert client.request("GET", f"transaction/status/{tx.xid}")["nestedCount"] == 0
     late = caller.repeat(httpx.Request("POST", service.url + target, headers={HEADER: signed}))
-    assert (late.status_code, service.calls) == (409, 0) and "TXN_DECIDED" in late.text
+    assert (late.status_code, service.calls) == (409, 0) and "TXN_DECIDED" in late.text and "its timeout" in late.text
     with create_http(service.url, "x" * 32) as caller.http:
         caller.check_refusal("403: .* check the key")
 

@@ -296,6 +296,8 @@ class JoinedRequest:
             cause = error.args[0]
         elif isinstance(error, Error) and error.code == "TXN_NOT_FOUND":
             cause = f"{error}; both services must use the same cluster and namespace"
+        elif isinstance(error, Error) and error.code == "TXN_DECIDED":
+            cause = f"{error}; the transaction has already ended, for example at its timeout"
         elif isinstance(error, Error) and error.code == "EXISTS":
             cause = f"{error}; {REPEATED}"
         elif isinstance(error, Error):

@@ -239,6 +239,7 @@ public final class AssentPropagation {
 
     private static JoinException explainRefusal(AssentException e) {
         String hint = e.code().equals("TXN_NOT_FOUND") ? "; both services must use the same cluster and namespace"
+                : e.code().equals("TXN_DECIDED") ? "; the transaction has already ended, for example at its timeout"
                 : e.code().equals("BRANCH_EXISTS") ? "; the request has been delivered before" : "";
         int status = e.code().equals("UNREACHABLE") || e instanceof OutcomeUnknownException ? 503 : 409;
         return new JoinException(status, "cannot join the transaction: " + e.getMessage() + hint, e);
