@@ -565,7 +565,8 @@ def test_hooks_caches_and_routines_that_outlast_a_local_transaction(caller, serv
     for service.then, message, report in [
             (lambda alias: add_hooks(alias, [1]), SEVERAL, ""),
             (lambda alias: add_hooks(alias, [1, 2]), SEVERAL, "logged"),
-            (lambda alias: write(alias) or django.db.transaction.on_commit(int, alias), SEVERAL, "logged"),
+            (lambda alias: write(alias) or django.db.transaction.on_commit(int, alias), SEVERAL, ""),
+            (lambda alias: write(alias) or django.db.transaction.on_commit(int, alias) or write(alias), SEVERAL, "logged"),
             (lambda alias: django.db.transaction.on_commit(lambda: write(alias), alias), "after the caller's commit", "logged"),
             (lambda alias: cache.set("seen", 1), "writes to the cache", ""),
             (lambda alias: cache.set("seen", 1) or write(alias), "writes to the cache", "logged"),

@@ -83,9 +83,6 @@ class DjangoLocal(Local):
     def is_between_transactions(self) -> bool:
         return self._usage.is_between_transactions(self.handle)
 
-    def count_early_hooks(self) -> int:
-        return sum(not savepoints for savepoints, _, _ in self.handle.run_on_commit)
-
     def share(self) -> None:
         super().share()
         self._usage.is_shared, self._usage.settings = True, self.settings

@@ -226,7 +226,7 @@ class JoinedRequest:
         for _, resource, local in self.tx._members:
             shares_snapshot = (local.writing_transactions or local.transactions) > 1 and local.has_snapshot()
             transactions = local.transactions if local.has_hooks() else local.writing_transactions
-            if shares_snapshot or transactions + local.count_early_hooks() > 1:
+            if shares_snapshot or transactions > 1:
                 message = SEVERAL.format(f"{self._request.method} {route}", resource) + SNAPSHOT * shares_snapshot
                 self.tx._tables.report(message, may_refuse=shares_snapshot and not local.is_autocommit)
             if local.transactions > local.writing_transactions > 0 and self.tx._tables.policy != "allow":

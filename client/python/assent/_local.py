@@ -287,10 +287,6 @@ class Local:
         """Whether the handler of a joined request expects a statement to commit by itself."""
         return self.is_autocommit
 
-    def count_early_hooks(self) -> int:
-        """Those that the handler has added between its transactions, and expects to run at once."""
-        return 0
-
     def list_listeners(self) -> list[object]:
         """Those that have run when the framework opened the connection or began its transaction."""
         return []
