@@ -5,7 +5,9 @@ import types
 
 import django.db
 import django.forms
+import pymysql
 import pytest
+import servers
 import sqlalchemy
 import test_strict_all
 from django.db import connections
@@ -148,3 +150,71 @@ def test_a_harmless_statement_does_not_use_up_the_warning_of_its_table(caller, s
             caller.http.post("/hook")
     sites = [record.message.split()[3] for record in caplog.records if UNSEEN in record.message]
     assert sites == [f"{__name__}:{one.__code__.co_firstlineno + 2}" for one in (list_accounts, count_accounts)]
+
+
+@for_services(*KINDS)
+def test_a_view_stands_only_for_its_tables(caller, service, monkeypatch, caplog):
+    def run_all(*statements):
+        """A tuple is a statement of the caller, which stands for a process that knows no views."""
+        with caller.client.transaction(wait=90) as tx:
+            if any(isinstance(sql, tuple) for sql in statements):
+                tx.join(server.name, connection)
+            for sql in statements:
+                if isinstance(sql, tuple):
+                    with monkeypatch.context() as patch:
+                        patch.setattr(_unseen_writes, "views", {})
+                        servers.execute(connection, *sql)
+                else:
+                    run_locally(service, [sql])
+                    assert caller.http.post("/hook").status_code == 200
+
+    server, insert, read = service.server, "insert into {} values (1)".format, "select count(*) from {}".format
+    for sql in ("create table pen (id int)", "create table ink (id int)", "create view pens as select * from pen",
+                "create view all_pens as select * from pens", "create view inks as select * from ink",
+                "create view kits as select a.id from ink a, pen b where a.id = b.id"):
+        server.run(sql)
+    monkeypatch.setattr(_unseen_writes, "table_hashes", {})
+    only_own = _unseen_writes.INDIRECT_OBJECTS.replace("limit 0", "and n = 'pens' limit 1")
+    monkeypatch.setattr(_unseen_writes, "INDIRECT_OBJECTS", only_own)
+    try:
+        with contextlib.closing(server.connect()) as connection:
+            for first, second, report in [
+                    ("pen", "ink", ""), ("pen", "inks", ""), ("pens", "ink", ""), ("all_pens", "inks", ""),
+                    ("pen", "pens", "logged"), ("pen", "all_pens", "logged"), ("pen", "kits", "logged"),
+                    ("ink", "kits", "logged"), ("all_pens", "pen", "logged"), ("pens", "kits", "logged")]:
+                write, query = insert(first), read(second)
+                for statements in (write, query), ((write,), query), (write, (query,)):
+                    with expect_report(report, "do both in one request", caplog):
+                        run_all(*statements)
+    finally:
+        server.run("drop view kits, inks, all_pens, pens")
+        server.run("drop table pen, ink")
+
+
+@pytest.mark.parametrize("name", ["postgresql", "mariadb", "mysql"])
+def test_the_tables_of_a_view_are_read_from_the_catalog(request, monkeypatch, name):
+    def list_views(connection):
+        with contextlib.closing(connection):
+            return run(_unseen_writes.list_views(run(_local.open_local(connection)), is_due=True))
+
+    server, join = request.getfixturevalue(name), "cross join" if name == "postgresql" else "straight_join"
+    monkeypatch.setattr(_unseen_writes, "views", {})
+    with contextlib.ExitStack() as stack:
+        def create(kind, name, definition=""):
+            server.run(f"create {kind} {name} {definition}")
+            stack.callback(server.run, f"drop {kind} {name}")
+
+        create("table", "cup", "(id int)")
+        create("table", "lid", "(id int)")
+        create("view", "sets", f"as select c.id from (select distinct id from cup) c {join} lid")
+        create("view", "odd", "as select id from sets where id in (select balance from account)")
+        assert list_views(server.connect())["odd"] == {"odd", "sets", "cup", "lid", "account"}
+        if name == "postgresql":
+            create("function", "count_lids()", "returns bigint language sql as 'select count(*) from lid'")
+            create("view", "hidden", "as select id, count_lids() from cup")
+            assert list_views(server.connect())["hidden"] == {"hidden", "cup", _unseen_writes.ANY}
+        else:
+            create("user", "viewer@'127.0.0.1'")
+            server.run("grant select on bank.* to viewer@'127.0.0.1'")
+            connection = pymysql.connect(host="127.0.0.1", port=server.port, user="viewer", database="bank", ssl_disabled=True)
+            assert list_views(connection)["odd"] == {"odd", _unseen_writes.ANY}

@@ -280,11 +280,12 @@ def test_a_new_view_is_noticed_without_a_restart(caller, service, monkeypatch):
     service.server.run("create or replace view balances as select balance from account")
     monkeypatch.setattr(_unseen_writes, "is_indirect", {name: False})
     monkeypatch.setattr(_unseen_writes, "table_hashes", {name: set()})
+    monkeypatch.setattr(_unseen_writes, "views", {(database := f"postgresql:{service.server.database}"): (float("inf"), {})})
     for seconds, is_noticed in (3600, False), (-1, True):
         monkeypatch.setitem(_unseen_writes.expiries, name, time.monotonic() + seconds)
         with caller.client.transaction(wait=90):
             caller.http.get("/hook")
-        assert _unseen_writes.is_indirect[name] == bool(_unseen_writes.table_hashes[name]) == is_noticed
+        assert ("balances" in _unseen_writes.views[database][1]) == bool(_unseen_writes.table_hashes[name]) == is_noticed
     service.server.run("drop view balances")
 
 
@@ -296,6 +297,7 @@ def test_a_view_in_a_step_may_miss_the_write_of_its_caller(client, resources, mo
         pass
 
     monkeypatch.setattr(_unseen_writes, "is_indirect", {})
+    monkeypatch.setattr(_unseen_writes, "views", {})  # or the caller would name the view among its writes
     for server in resources:
         server.run("create table if not exists entry (account_id varchar(64))")
         server.run("create or replace view entries as select * from entry")

@@ -1,13 +1,14 @@
 """Reports a statement that may miss a write, because a global transaction consists of several local ones.
 
 Each request or step is a separate transaction in the database, so it does not see that change.  The changed tables
-travel with the votes and the requests, as checksums.  Where a statement can reach tables that it does not name, the
-whole database counts as one table.
+travel with the votes and the requests, as checksums.  A view stands for its tables.  Where any statement can reach
+tables that it does not name, the whole database counts as one table.
 """
 
 import collections
 import contextlib
 import functools
+import itertools
 import re
 import time
 import weakref
@@ -23,6 +24,7 @@ from ._savepoints import FAILED_TRANSACTION, find_scope
 from ._scope import Block, Scope, current, enter_scope, warn_once, warn_or_refuse
 from ._sql_text import (
     INCREMENT,
+    LOCKED_TABLE,
     LOCKING_READ,
     NAME,
     UNLOCK,
@@ -49,17 +51,26 @@ DATA_STATEMENT = re.compile(r"\b(?:select|insert|replace|merge|update|delete|cal
 NOTIFY = re.compile(r"(?:^|;)\s*notify\s|\bpg_notify\s*\(")
 PREFIX_CHARACTERS = 4000  # only values follow
 INDIRECT_OBJECTS = """
-    select 1 as assent_found from (select table_schema as s, table_name as n from information_schema.views
-        union all select routine_schema, routine_name from information_schema.routines
+    select 1 as assent_found from (select routine_schema as s, routine_name as n from information_schema.routines
         union all select trigger_schema, trigger_name from information_schema.triggers
         union all select constraint_schema, constraint_name from information_schema.referential_constraints
             where delete_rule in ('CASCADE', 'SET NULL')) as objects
     where s = {} and left(n, 6) <> ? limit 1
 """
 TABLES = "select distinct lower(table_name) as assent_name from information_schema.tables where table_schema {}"
+# The definition is empty without the privilege SHOW VIEW.
 VIEWS = """
-    select lower(table_name) as assent_name from information_schema.views
-    where table_schema {} and table_schema not in ('pg_catalog', 'information_schema')
+    select lower(table_name) as assent_name, lower(view_definition) from information_schema.views where table_schema {}
+"""
+# The same for PostgreSQL, where reading a definition would lock its tables.  A function gives an empty row.
+VIEW_DEPENDENCIES = """
+    select distinct lower(v.relname) as assent_name, coalesce('from ' || lower(t.relname), '')
+    from pg_catalog.pg_class v join pg_catalog.pg_namespace n on n.oid = v.relnamespace
+        join pg_catalog.pg_rewrite r on ev_class = v.oid
+        join pg_catalog.pg_depend on classid = r.tableoid and objid = r.oid
+        left join pg_catalog.pg_class t on refclassid = t.tableoid and refobjid = t.oid
+    where v.relkind = 'v' and nspname {} and nspname not in ('pg_catalog', 'information_schema')
+        and refclassid in (v.tableoid, 'pg_catalog.pg_proc'::regclass)
 """
 KEYS = """
     select table_schema, constraint_name, lower(column_name) as assent_name from information_schema.key_column_usage
@@ -147,7 +158,7 @@ DEFERRED = (
 )
 DECLARATION = '.  If that is harmless, set unseen_writes or ASSENT_UNSEEN_WRITES to "allow"'
 
-# By resource: whether it has views, routines, triggers or cascades.
+# By resource: whether it has routines, triggers or cascades.
 is_indirect: dict[str, bool] = {}
 # By resource: the checksums of its tables, since a caller may not say in which databases it has written.
 table_hashes: dict[str, set[str]] = {}
@@ -156,7 +167,8 @@ rechecks: dict[str, float] = {}  # by resource: the earlier expiry of a search t
 # By resource: the words that have caused a search for such objects, since each might have been the name of a new one.
 known_words: dict[str, set[str]] = {}
 unique_keys: dict[tuple[str, str], list[set[str]]] = {}  # by resource and table: the columns of each
-views: dict[str, tuple[float, set[str]]] = {}  # by database: their names, after the time at which those expire
+# By database: the time at which they expire, and the names that each stands for, with its own.  ANY if one is unknown.
+views: dict[str, tuple[float, dict[str, set[str]]]] = {}
 trigger_checks: dict[str, float] = {}  # by database: until when it counts as having no deferred trigger that writes
 outside_tables: set[str] = set()  # those into which blocks have inserted in `outside()`
 # By resource, table and warning, the changes that joined requests have made after a read without a lock.  Each has the
@@ -221,16 +233,25 @@ async def read_catalog(local: "Local", sql: str, value: str) -> Sequence[Sequenc
 
 
 async def has_indirect_objects(local: "Local") -> bool:
+    """It also renews the views."""
+    await list_views(local, is_due=True)
     sql = INDIRECT_OBJECTS.format("current_schema()" if local.database.HAS_SETTINGS else "database()")
     return bool(await read_catalog(local, sql, "assent"))
 
 
-async def list_views(local: "Local") -> set[str]:
+async def list_views(local: "Local", is_due: bool = False) -> dict[str, set[str]]:
     if not local.database.KINDS:
-        return set()
-    if time.monotonic() > views.get(name := local.name_database(), (0, None))[0]:
-        rows = await read_catalog(local, VIEWS, "")
-        views[name] = time.monotonic() + CATALOG_SECONDS, {row[0] for row in rows}
+        return {}
+    if time.monotonic() > views.get(name := local.name_database(), (0, None))[0] or is_due:
+        found: dict[str, set[str]] = {}
+        for view, text in await read_catalog(local, VIEW_DEPENDENCIES if local.database.HAS_SETTINGS else VIEWS, ""):
+            tables = LOCKED_TABLE.findall(text.replace("(", " ").replace("straight_join", "join"))
+            found.setdefault(view, {view}).update(tables or [ANY])
+        for view, shown in found.items():  # Warshall's transitive closure
+            shown.discard("select")  # of a derived table
+            for outer in [one for one in found.values() if view in one]:
+                outer |= shown
+        views[name] = time.monotonic() + CATALOG_SECONDS, found
     return views[name][1]
 
 
@@ -262,6 +283,7 @@ class Tables:
         self._voted: set[str] = set()  # those of the unseen writes that its own requests have made
         self._services: set[str] = set() if enclosing is None else enclosing._services  # those that have written
         self._written: set[tuple[str, str]] = set()
+        self._changed_views: set[tuple[str, str]] = set()  # those that show them, for readers that know no views
         self._locked: set[tuple[str, str]] = set()  # by its queries; a table that is not known counts as ANY
         # Those in which a step of the transaction has locked a row, but has written none.
         self._released: set[tuple[str, str]] = set() if enclosing is None else enclosing._released
@@ -278,7 +300,7 @@ class Tables:
 
     def _list_hashes(self, is_response: bool = False) -> set[str]:
         """A response leaves out the caller's writes, or the caller would take them for those of another branch."""
-        own = {hash_table(name, one) for name, table in self._written.copy() for one in (table, SOME)}
+        own = {hash_table(name, one) for name, table in self._written | self._changed_views for one in (table, SOME)}
         return own | (self._voted if is_response else self._unseen)
 
     def check_outside(self, name: str) -> None:
@@ -386,6 +408,27 @@ class TableUsage:
     def _has_read(self, table: str) -> bool:
         return any(table in text and table in WORD.findall(text) for text in self._reads.copy())
 
+    def _get_views(self) -> dict[str, set[str]]:
+        return views.get(self.names[-1], (0, {}))[1]
+
+    def _list_views_of(self, tables: set[str]) -> list[str]:
+        return [view for view, shown in self._get_views().items() if ANY in shown or not shown.isdisjoint(tables)]
+
+    def _resolve_views(self, names: Iterable[str]) -> set[str]:
+        return {table for name in names for table in self._get_views().get(name, (name,))}
+
+    def _may_miss_through_view(self, words: Sequence[str]) -> bool:
+        """A writer that knows no views reports only the name that it has used, and none of its tables."""
+
+        def find_unseen(names: set[str]) -> set[str]:
+            return {name for name in names if hash_table(self.names[0], name) in self._tables._unseen}
+
+        tables = self._resolve_views(words)
+        if ANY in tables or find_unseen(tables.difference(words)):
+            return True
+        others = ((view, self._get_views().get(view, {ANY})) for view in self._list_views_of(tables))
+        return any(ANY not in shown and find_unseen(shown) == {view} for view, shown in others if view not in tables)
+
     def has_old_snapshot(self) -> bool:
         return self._has_snapshot and bool(self._reads) and self._tables.policy != "allow"
 
@@ -467,7 +510,9 @@ class TableUsage:
             self.on_routine()
         if resource in tables._indirect or text.startswith("call "):
             written.add(ANY)
-        tables._written.update((name, table) for name in self.names for table in written)
+        if changed := self._resolve_views(written):
+            tables._written.update(itertools.product(self.names, changed))
+            tables._changed_views.update(itertools.product(self.names, self._list_views_of(changed)))
         if find_scope() is None:
             return
         if not written - {ANY} and "from" in text and not LOCKING_READ.search(text):
@@ -535,7 +580,9 @@ class TableUsage:
             self._tables.report(UNSEEN.format(name_site(), f"the table {changed[0]} at {resource}"))
         elif {ANY, hash_table(resource, ANY)} & unseen and DATA_STATEMENT.search(text):
             self._tables.report(UNSEEN.format(name_site(), f"the database {resource}"))
-        elif has_writes(unseen, resource) and is_indirect.get(resource, hash_table(resource, ANY) in unseen):
+        elif has_writes(unseen, resource) and (
+            is_indirect.get(resource, hash_table(resource, ANY) in unseen) or self._may_miss_through_view(words)
+        ):
             self._tables.report(INDIRECT.format(resource), may_refuse=False)
         if "pg_try_advisory" in text and has_writes(unseen, resource):
             warn_once(TRIED_LOCK + DECLARATION)
@@ -543,8 +590,8 @@ class TableUsage:
         for table, was_read in self._stale.copy().items():
             if (is_snapshot_read and table in words) or (was_read and table == overwritten):
                 self._tables.report(STALE.format(table, resource))
-            elif any(  # the view may show that table
+            elif any(
                 (is_snapshot_read and view in words) or (table == overwritten and self._has_read(view))
-                for view in views.get(self.names[-1], (0, ()))[1]
+                for view in self._list_views_of({table})
             ):
                 warn_once(STALE.format(table, resource) + DECLARATION)
