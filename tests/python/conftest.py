@@ -7,7 +7,9 @@ import servers
 from processes import until
 
 import assent
-from assent import _handler_scope, _unseen_writes
+from assent import _handler_scope, _rows, _unseen_writes
+
+_rows.CHECK_SECONDS = float("inf")  # some tests count statements
 
 
 @pytest.fixture(autouse=True)

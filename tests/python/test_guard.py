@@ -304,11 +304,12 @@ def test_a_table_whose_definition_is_hidden_is_probed(server, way, change, error
         server.run(f"grant select {columns}, insert {columns}, update {columns} on {name} to {user}@'127.0.0.1'")
         connection = stack.enter_context(pymysql.connect(host="127.0.0.1", port=server.port, user=user, database="bank",
                                                          ssl_disabled=True))
-        for is_first in [True] if error else [True, False]:
+        # Without the privilege DELETE, the row of a failed probe stays.
+        for op, xid, is_first in ("cancel", "y", False), ("cancel", "y", False), ("try", "x", True), ("try", "x", False):
             with pytest.raises(assent.Error, match=error) if error else contextlib.nullcontext():
-                with assent.Guard(key=None, table=name).enter(connection, make_request("try", "x")) as call:
+                with assent.Guard(key=None, table=name).enter(connection, make_request(op, xid)) as call:
                     assert call.first == is_first
-        assert error or server.run(f"select calls from {table}") == [(2,)]
+        assert error or server.run(f"select calls from {table}") == [(2,), (2,)]
 
 
 @pytest.mark.parametrize("server, change, second, error", [
@@ -367,6 +368,24 @@ def test_a_copy_of_the_table_without_its_key_is_refused(server, connection):
     assert get_status(assent.Guard(key=None, table=f"view_{server.account}"), connection, make_request("try", "x")) == 200
     server.run(f"drop view view_{server.account}")
     server.run(f"drop table copy_{server.account}")
+
+
+@pytest.mark.parametrize("server", ["postgresql", "mariadb", "mysql"], indirect=True)
+@pytest.mark.parametrize("suffix", ["", "_view"])
+def test_a_key_that_is_dropped_later_is_noticed(server, connection, monkeypatch, suffix):
+    assent.Guard(key=None, table=(table := f"copy_{server.account}")).create_table(connection)
+    server.run(f"create view {table}_view as select * from {table}")
+    guard = assent.Guard(key=None, table=table + suffix)
+    try:
+        assert get_status(guard, connection, make_request("try", "x")) == 200
+        server.run(f"alter table {table} drop " + (f"constraint {table}_pkey" if server.name == "postgresql" else "primary key"))
+        if server.name != "postgresql":  # whose server refuses the upsert
+            monkeypatch.setattr(_rows, "CHECK_SECONDS", 0)
+        with pytest.raises(assent.Error, match="lacks its primary key"):
+            get_status(guard, connection, make_request("try", "x"))
+    finally:
+        server.run(f"drop view {table}_view")
+        server.run(f"drop table {table}")
 
 
 @pytest.mark.parametrize("server", ["postgresql"], indirect=True)

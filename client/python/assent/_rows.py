@@ -3,6 +3,7 @@
 import contextlib
 import re
 import secrets
+import time
 from typing import NamedTuple
 
 from ._call import Call, make_scoped_key, parse_begin_token
@@ -62,8 +63,9 @@ NO_MATCHING_KEY = "42P10"
 NO_TRANSACTIONS = "the table {} has an engine without transactions: convert it to InnoDB"
 ENGINE_WITHOUT_TRANSACTIONS = re.compile(r"\n\) ENGINE=(?:MyISAM|MRG_|Aria|MEMORY|BLACKHOLE)")
 ER_TABLE_ACCESS_DENIED = 1142
+CHECK_SECONDS = 60.0  # a migration may change the table while the service runs
 
-checked_tables: set[tuple[object, object, str]] = set()  # with their databases
+checked_tables: dict[tuple[object, object, str], float] = {}  # by database and table: the time of its last check
 
 
 def identify_table(database: Database, table: str) -> tuple[object, object, str]:
@@ -88,7 +90,8 @@ def has_key(definition: str) -> bool:
 
 async def check_table(database: Database, table: str) -> bool:
     """False if a view or missing privileges hide its definition."""
-    if not database.KINDS or (known := identify_table(database, table)) in checked_tables:
+    known, now = identify_table(database, table), time.monotonic()
+    if not database.KINDS or (known in checked_tables and now < checked_tables[known] + CHECK_SECONDS):
         return True
     if isinstance(database, PostgreSql):
         sql = "select 1 from pg_catalog.pg_class where oid = to_regclass(cast(? as text)) and relpersistence = 'u'"
@@ -108,7 +111,7 @@ async def check_table(database: Database, table: str) -> bool:
             raise Error("CORRUPT", NO_KEY.format(table))
     else:
         return False
-    checked_tables.add(known)
+    checked_tables[known] = now
     return True
 
 
@@ -301,30 +304,33 @@ class Rows:
         sql = self._database.UPSERT.format(table=self._table)
         found = await self._database.execute(sql, key, self._call.branch, *row)
         if found is None and self._database.row_count == 1:  # to read a new row that begins a page would lock a gap
-            if self._needs_probe:
-                await self._probe_table(key, row)
+            await self._probe_table(key, row, 1)
             return None
         if found is None and isinstance(self._database, PostgreSql):
             raise Error("CORRUPT", DIVERTED.format(self._table))
         if (found := found or await self._select(key)) is None:
             raise Error("CORRUPT", CONFUSED.format(self._table))
         state, token, calls = found[:3]
+        await self._probe_table(key, row, calls)  # a failed probe may have left this row
         return Row(state, token) if calls != 1 else None
 
-    async def _probe_table(self, key: str, row: Row) -> None:
-        """A repetition must meet the row that has just been inserted, and a rollback must undo that repetition."""
+    async def _probe_table(self, key: str, row: Row, calls: int) -> None:
+        """A repetition must meet the row that has just been written, and a rollback must undo that repetition."""
+        if not self._needs_probe:
+            return
         database, table, branch = self._database, self._table, self._call.branch
         await database.execute("savepoint assent_probe")
         await database.execute(database.UPSERT.format(table=table), key, branch, *row)
         if database.row_count == 1:
             raise Error("CORRUPT", NO_KEY.format(table))
         await database.execute("rollback to savepoint assent_probe")
-        if (found := await self._select(key)) is None or found[2] != 1:
+        if (found := await self._select(key)) is None or found[2] != calls:
             with contextlib.suppress(Exception):  # the account may lack the privilege
-                await database.execute(f"delete from {table} where xid = ? and branch = ?", key, branch)
+                if calls == 1:
+                    await database.execute(f"delete from {table} where xid = ? and branch = ?", key, branch)
             raise Error("CORRUPT", NO_TRANSACTIONS.format(table))
         self._needs_probe = False
-        checked_tables.add(identify_table(database, table))
+        checked_tables[identify_table(database, table)] = time.monotonic()
 
     async def _select(self, key: str) -> tuple[int, ...] | None:
         database, ids = self._database, (key, self._call.branch)
