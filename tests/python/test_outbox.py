@@ -539,12 +539,14 @@ def test_alembic_generates_no_drop_of_our_tables(assent_client, resources):
                     print(op.table_name)'''
     for server in resources:
         table = assent_client.request("POST", f"resource/{server.name}/outbox/create")["table"].rpartition(".")[2]
-        server.run("create table assent_forms (id int primary key)")
-    program = f"own = {table, f'assent_stamps_{table}'}\n{program}"
+        server.run("create table assent_forms (id int primary key, xid text, branch text, state int)")
+        with contextlib.closing(server.connect()) as connection:
+            assent.Guard(key=None, table="handled_calls").create_table(connection)
+    program = f"own = {table, f'assent_stamps_{table}', 'handled_calls'}\n{program}"
     dropped = subprocess.run([sys.executable, "-c", program, *(server.url for server in resources)], check=True,
                              stdout=subprocess.PIPE, text=True).stdout
     for server in resources:
-        server.run("drop table assent_forms")
+        server.run("drop table assent_forms, handled_calls")
     assert dropped.split() == ["assent_forms"] * 2
 
 

@@ -7,6 +7,7 @@ from typing import Any
 
 OWN_TABLE = re.compile(r"assent_(?:branch|database|outboxes|(?:stamps_assent_)?outbox(?:_\w+)?|at_\w+)")
 OWN_SCHEMA = "assent_at"
+GUARD_COLUMNS = {"xid", "branch", "state", "token", "calls"}  # the application may choose the name of that table
 
 
 def keep_own_tables(context: object, upgrade: Any, schemas: object) -> None:
@@ -16,7 +17,8 @@ def keep_own_tables(context: object, upgrade: Any, schemas: object) -> None:
     kept = {
         (op.schema, op.table_name)
         for op in upgrade.ops
-        if isinstance(op, ops.DropTableOp) and (op.schema == OWN_SCHEMA or OWN_TABLE.fullmatch(op.table_name))
+        if isinstance(op, ops.DropTableOp)
+        if op.schema == OWN_SCHEMA or OWN_TABLE.fullmatch(op.table_name) or {*op.to_table().c.keys()} >= GUARD_COLUMNS
     }
     upgrade.ops[:] = [
         op
