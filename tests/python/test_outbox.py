@@ -22,6 +22,7 @@ from stacks import Account, Django, Session, Stack, enter, resolve
 
 import assent
 import assent.sqlalchemy
+from assent import _local
 
 STACKS = [Stack(Session, "psycopg", "postgresql"), Stack(Session, "asyncpg", "postgresql"),
           Stack(Session, "pymysql", "mariadb"), Stack(Session, "aiomysql", "mariadb"),
@@ -666,6 +667,32 @@ def test_a_session_of_a_global_transaction_sends_through_the_outboxs_database(as
     until(lambda: receiver.count(9) == 2, "the later messages of both keys have arrived")
     assert sorted(receiver) == [0, 1] * commits + [9, 9]
     bank.check(100 + commits, 100)
+
+
+@pytest.mark.parametrize("position", [0, 1])
+def test_two_engines_of_one_resource_keep_the_order_of_a_key(assent_client, bank, receiver, monkeypatch, position):
+    def send(session, number):
+        session.get(Account, bank.account).balance += 1
+        outbox.send(session, receiver.url, number, key=bank.account)
+
+    async def commit(local, original=_local.Local.commit):
+        await original(local)
+        if server.balance(bank.account) == 101:  # the row is free
+            with assent.outside(independent=True), orm.Session(engines[0]) as session, session.begin():
+                send(session, 2)
+            if local.xa_branch and server.list_prepared():  # the other branch is slow
+                with contextlib.suppress(TimeoutError):
+                    until(lambda: receiver, "the second message has overtaken the first", 3)
+
+    outbox = assent.Outbox(assent_client, (server := bank.servers[0]).name)
+    engines = [sqlalchemy.create_engine(server.url, poolclass=sqlalchemy.NullPool) for _ in range(2)]
+    keys = [Account, sqlalchemy.Table("other", sqlalchemy.MetaData())][::-1 if position else 1]
+    monkeypatch.setattr(_local.Local, "commit", commit)
+    binds = {key: (server.name, engine) for key, engine in zip(keys, engines, strict=True)}
+    with assent.sqlalchemy.begin(assent_client.transaction(wait=90), binds) as session:
+        send(session, 1)
+    until(lambda: len(receiver) == 2, "both messages have arrived")
+    assert receiver == [1, 2]
 
 
 @pytest.mark.parametrize("keys, report", [("aa", "logged"), ("ab", "")])

@@ -28,8 +28,11 @@ LOST_COMMIT = (
 
 
 def _list_engines(binds: Mapping[Any, tuple[str, E]]) -> list[tuple[str, E]]:
-    """One connection for each resource and engine: two would deadlock on the same rows."""
-    return sorted(dict.fromkeys(binds.values()), key=lambda bind: bind[0])
+    """One connection for each resource and engine: two would deadlock on the same rows.
+
+    A resource's last engine gets its messages.  It comes first, so it commits before the others release their rows.
+    """
+    return sorted(reversed(dict.fromkeys(binds.values())), key=lambda bind: bind[0])
 
 
 def _open_session(factory: Any, default: Any, binds: Mapping[Any, Any], connections: Any, options: Any) -> Any:
@@ -38,7 +41,9 @@ def _open_session(factory: Any, default: Any, binds: Mapping[Any, Any], connecti
     bound = {key: connections[bind] for key, bind in binds.items()}
     options = {"bind": None, "expire_on_commit": False} | options
     session = (factory or default)(binds=bound, join_transaction_mode="create_savepoint", **options)
-    session.info[JOINED] = {name: getattr(one, "sync_connection", one) for (name, _), one in connections.items()}
+    session.info[JOINED] = {
+        bind[0]: getattr(one, "sync_connection", one) for bind, one in reversed(connections.items())
+    }
     return session
 
 
