@@ -31,24 +31,24 @@ REFILLED = (
 )
 
 
-def check_at_end(block: Block, warning: str, may_refuse: bool) -> None:
-    if has_changes(block, counts_undone=warning == KEPT):
-        warn_or_refuse(block if may_refuse else None, warning)
+def check_at_end(block: Block, is_write: bool, is_own: bool) -> None:
+    if has_changes(block, counts_undone=is_write):
+        warn_or_refuse(block if is_write and is_own else None, KEPT if is_write else REFILLED)
 
 
-def change(warning: str, original: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
-    block, is_write = current.get(), warning == KEPT
+def change(is_write: bool, original: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
+    block = current.get()
     if isinstance(block, Block) and (block.is_joined if block.step is None else is_write and block.step.op == "try"):
         # A middleware's frame also surrounds the view, so only the nearest callers count.
         frames = itertools.islice(traceback.walk_stack(sys._getframe()), 6)
         callers = [f"{frame.f_globals.get('__name__')}.{frame.f_code.co_name}" for frame, _ in frames]
         is_own = not any(caller.startswith(INCIDENTAL_MODULES) for caller in callers)
         if is_own or CACHED_SESSION in callers:
-            block.final_checks[warning, is_own] = functools.partial(check_at_end, block, warning, is_own and is_write)
+            block.final_checks[change, is_write, is_own] = functools.partial(check_at_end, block, is_write, is_own)
     return original(*args, **options)
 
 
-write, remove = functools.partial(change, KEPT), functools.partial(change, REFILLED)
+write, remove = functools.partial(change, True), functools.partial(change, False)
 
 
 def watch_caches() -> None:

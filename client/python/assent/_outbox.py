@@ -16,7 +16,6 @@ import re
 import sys
 import threading
 import time
-import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar, cast
 
@@ -33,7 +32,7 @@ from ._outbox_message import Message, create_message
 from ._outbox_prepared import Prepared, Preparer, requeue_all, submit_all
 from ._outbox_table import Denied, Sender, Table, build_parent_columns, read_table, stamp_rows
 from ._postgresql import PostgreSql
-from ._scope import current, install_framework_hooks, log, warn_once
+from ._scope import current, get_transaction, install_framework_hooks, log, warn_once
 from ._transport import quote
 
 if TYPE_CHECKING:
@@ -75,13 +74,19 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 # The hashes of a global transaction with the URL or key of each recent message that waits for it.
 waiting_targets: collections.deque[int] = collections.deque(maxlen=4096)
-# By global transaction, and by the URL and key of its messages: the resource of the first.
-key_resources: weakref.WeakKeyDictionary[object, dict[object, str]] = weakref.WeakKeyDictionary()
+
+
+@functools.lru_cache(maxsize=4096)
+def get_key_resources(digest: int) -> set[str]:
+    """Those of the recent messages with this hash of a global transaction, URL and key."""
+    return set()
 
 
 def check_key_resource(url: str, key: str | None, resource: str) -> None:
-    tx = None if (scope := current.get()) is None else scope.tx
-    if tx is not None and key_resources.setdefault(tx, {}).setdefault((url, key), resource) != resource:
+    if (tx := get_transaction()) is None:
+        return
+    (resources := get_key_resources(hash((tx.xid, url, key)))).add(resource)
+    if len(resources) > 1:
         warn_once(
             "a transaction sends messages with one key through the outboxes of two databases, which deliver them in "
             "any order: send them through one"

@@ -93,12 +93,17 @@ class _Failure:
 @contextlib.contextmanager
 def _watch_commits(hooks: DeferredHooks, block: Block) -> Iterator[None]:
     """If more work has followed a commit, the application presumably wants the rollback of both."""
-    effects, positions = block.effects[-1], list[int]()
-    hooks.on_commit = lambda: positions.append(len(effects))
+    effects, position = block.effects[-1], -1
+
+    def note_commit() -> None:
+        nonlocal position
+        position = len(effects)
+
+    hooks.on_commit = note_commit
     try:
         yield
     except Exception:
-        if positions[-1:] == [len(effects)] and has_changes(block):
+        if position == len(effects) and has_changes(block):
             warn_once(LOST_COMMIT)
         raise
 
