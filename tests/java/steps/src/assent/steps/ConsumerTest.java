@@ -23,7 +23,10 @@ import java.sql.Statement;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
 import java.util.concurrent.FutureTask;
 import org.hibernate.FlushMode;
 import org.hibernate.Session;
@@ -44,6 +47,7 @@ import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.event.TransactionalEventListener;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.MethodInvoker;
 
 /** A consumer whose guard row and work would not commit together is reported, and a correct one is not. */
 class ConsumerTest {
@@ -184,6 +188,20 @@ class ConsumerTest {
             boolean isFirst = guard.consume("credits", id, (connection, call) -> Shop.run(effect));
             afterwards.run();
             return isFirst;
+        }
+
+        /** Other callers than a listener pass no id. */
+        @Transactional
+        public boolean book(String id, int account, boolean asEntity, boolean always) throws SQLException {
+            if (id != null && !Guard.consume(DataSourceUtils.getConnection(jdbc.getDataSource()), "credits", id) && !always) {
+                return false;
+            }
+            if (asEntity) {
+                creditEntity(account);
+            } else {
+                credit(account);
+            }
+            return true;
         }
 
         public void consumeLines(String id, int... accounts) throws SQLException {
@@ -354,6 +372,31 @@ class ConsumerTest {
                 }, NOTHING));
                 consumer.credit(account); // as a record of that failure
             });
+        }
+
+        /** As a scheduler does, one thread runs them all, and no method of the application encloses them. */
+        static void runInTurn(Callable<?>... tasks) throws Exception {
+            ExecutorService thread = Executors.newSingleThreadExecutor();
+            try {
+                for (Callable<?> task : tasks) {
+                    thread.submit(task).get();
+                }
+            } finally {
+                thread.shutdown();
+            }
+        }
+
+        void checkOtherCallers() {
+            int account = openAccount(database);
+            Callable<?> listener = () -> consumer.book(createId(), account, false, false);
+            expectSilence(account, 4, () -> runInTurn(listener, () -> consumer.book(null, account, false, false),
+                    () -> consumer.book(null, account, true, false), listener));
+            MethodInvoker container = new MethodInvoker(); // the listener has left the stack when JPA writes
+            container.setTargetObject(consumer);
+            container.setTargetMethod("book");
+            container.setArguments(createId(), account, true, true);
+            Shop.run(container::prepare);
+            expectReport("book writes outside", () -> runInTurn(container::invoke, container::invoke));
         }
 
         /** Both deliveries enter the guard from the same method. */
@@ -601,6 +644,7 @@ class ConsumerTest {
                         refuses ? REFUSED : "", hasJta ? "assent.datasource-resource=consumer" : "").run()) {
             Trial trial = new Trial(context.getBean(Consumer.class), database, refuses);
             trial.checkCorrectConsumers();
+            trial.checkOtherCallers();
             trial.checkCheckedException();
             trial.checkEmptyEffects();
             trial.checkBatch();

@@ -11,7 +11,9 @@ import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.WriteRule;
 import assent.spring.web.SpringInternals;
-import java.util.HashSet;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.function.Function;
 import java.util.stream.Stream;
@@ -20,7 +22,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 
 /**
  * Checks that a transaction which commits guard rows also contains their work, whoever has begun it. A listener has no filter
- * that marks its beginning and end, so a write counts as its own if one of its methods is on the stack.
+ * that marks its beginning and end, so a write counts as its own if the calls that have led to it are on the stack.
  */
 final class GuardedWork {
     /** After a message. Each costs a walk of the stack, and the thread may have turned to other work. */
@@ -33,8 +35,29 @@ final class GuardedWork {
     private final LostUpdates lostUpdates;
     private final ThreadLocal<ThreadState> threads = ThreadLocal.withInitial(ThreadState::new);
 
+    /** {@code origin} has the frames from the outermost of its methods to the root. Other work may share any inner method. */
+    private record Listener(List<String> methods, List<String> origin) {
+        /** JPA writes at the commit, when only the proxy of a transactional method is still on the stack. */
+        static Listener locate(List<String> methods) {
+            List<String> stack = listFrames();
+            String outermost = methods.get(methods.size() - 1);
+            String name = outermost.substring(outermost.lastIndexOf('.'));
+            int start = stack.size() - 1;
+            while (start > 0 && !stack.get(start).equals(outermost) && !(stack.get(start).endsWith(name)
+                    && (stack.get(start).contains("$$") || stack.get(start).contains(".$Proxy")))) {
+                start--;
+            }
+            return new Listener(methods, stack.subList(start, stack.size()));
+        }
+
+        boolean isRunning(List<String> stack) {
+            return stack.subList(Math.max(0, stack.size() - origin.size()), stack.size()).equals(origin);
+        }
+    }
+
     private static final class ThreadState {
-        private final Set<String> listeners = new HashSet<>();
+        /** By the methods that have entered the guard for a message. */
+        private final Map<List<String>, Listener> listeners = new HashMap<>();
         private int checksLeft;
         /** Whether the guard's latest statements have run on a connection that is watched. */
         private boolean hasSeenGuard;
@@ -277,7 +300,7 @@ final class GuardedWork {
         thread.guardConnection = thread.hasSeenGuard ? thread.guardConnection : null;
         thread.hasSeenGuard = false;
         if (GuardEntry.isDelivery(entry.call())) {
-            thread.listeners.addAll(entry.methods());
+            thread.listeners.computeIfAbsent(entry.methods(), Listener::locate);
             thread.checksLeft = CHECKED_STATEMENTS;
             thread.isInPlainTransaction = entry.runs() && !hasEnd;
             thread.hasPlainEnd = false;
@@ -337,14 +360,19 @@ final class GuardedWork {
             return null;
         }
         thread.checksLeft--;
-        // JPA writes at the commit, when a transactional method has left the stack.
-        return StackWalker.getInstance().walk(frames -> Stream.concat(
-                        Stream.ofNullable(TransactionSynchronizationManager.getCurrentTransactionName()),
-                        frames.map(GuardEntry::nameMethod)).filter(thread.listeners::contains).findFirst())
+        List<String> stack = listFrames();
+        List<String> running = thread.listeners.values().stream().filter(listener -> listener.isRunning(stack))
+                .flatMap(listener -> listener.methods.stream()).toList();
+        return Stream.concat(Stream.ofNullable(TransactionSynchronizationManager.getCurrentTransactionName()), stack.stream())
+                .filter(running::contains).findFirst()
                 .map(method -> isPlain ? createLateRule(method) : createRule.apply(method + " writes outside the guard's "
                         + "transaction, or although the guard has skipped the message. A redelivery repeats that write. Make it "
                         + "only as part of the guarded work"))
                 .orElse(null);
+    }
+
+    private static List<String> listFrames() {
+        return StackWalker.getInstance().walk(frames -> frames.map(GuardEntry::nameMethod).toList());
     }
 
     private WriteRule createLateRule(String method) {
