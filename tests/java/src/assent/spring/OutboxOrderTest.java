@@ -39,6 +39,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -225,6 +226,18 @@ class OutboxOrderTest {
             outbox.send(url, hasSameKey ? key : null, 1);
             template.executeWithoutResult(inner -> outbox.send(url, key, 2));
         })).contains("overtakes the caller's"));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"'', '', true", "/other, '', false", "'', other, false"})
+    void aKeyInTheOutboxesOfTwoDatabasesCausesAWarning(String path, String suffix, boolean warns) {
+        Outbox other = new Outbox(CLIENT, "bank-b", second);
+        assertEquals(warns, collectWarnings("assent.client", () -> template.executeWithoutResult(status -> {
+            outbox.send(url, key, 1);
+            outbox.send(url, key, 2);
+            other.send(url + path, key + suffix, 3);
+            status.setRollbackOnly();
+        })).contains("outboxes of two databases"));
     }
 
     @ParameterizedTest

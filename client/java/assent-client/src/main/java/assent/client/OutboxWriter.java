@@ -115,6 +115,12 @@ public final class OutboxWriter {
             lastConnection = connection;
             ordered |= key != null;
             String branch = call != null ? call.branch() : xa != null && parent == null ? xa.xid() : null;
+            String owner = parent != null ? parent : branch;
+            if (key != null && owner != null
+                    && WaitingMessages.switchesResource(owner, message.url, message.orderingKey, resource)) {
+                warnOnce("A transaction sends messages with one key through the outboxes of two databases, which deliver them in "
+                        + "any order. Send them through one");
+            }
             String xid = sendRow(connection, message, parent, branch);
             if (xid != null) {
                 return xid;

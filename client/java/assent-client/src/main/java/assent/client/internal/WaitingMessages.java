@@ -9,10 +9,15 @@ import java.util.Objects;
 public final class WaitingMessages {
     /** Two for each message: the hashes of its transaction with its URL, and with its key. */
     private static final long[] HASHES = new long[4096];
+    /** A slot holds the latest message with a key whose hash leads there. It needs no lock, since a lost entry does no harm. */
+    private static final Sent[] SENT = new Sent[4096];
     private static final ThreadLocal<Running> RUNNING = new ThreadLocal<>();
     private static int next;
 
     private WaitingMessages() {
+    }
+
+    private record Sent(long hash, String resource) {
     }
 
     /** A guarded call. {@code connection} is null unless the messages on it may wait for the call's transaction. */
@@ -37,6 +42,15 @@ public final class WaitingMessages {
         HASHES[next] = hash(xid, url);
         HASHES[next + 1] = hash(xid, Objects.requireNonNullElse(key, url));
         next = (next + 2) % HASHES.length;
+    }
+
+    /** Records a message. Returns whether its transaction has sent the previous one with this URL and key at another resource. */
+    public static boolean switchesResource(String xid, String url, String key, String resource) {
+        long hash = hash(xid, url + " " + key);
+        int slot = Math.floorMod(Long.hashCode(hash), SENT.length);
+        Sent previous = SENT[slot];
+        SENT[slot] = new Sent(hash, resource);
+        return previous != null && previous.hash == hash && !previous.resource.equals(resource);
     }
 
     /** Whether the thread undoes a transaction that has had a message with this URL or key. */
