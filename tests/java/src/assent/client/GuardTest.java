@@ -23,6 +23,7 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
 import java.util.logging.Level;
 import java.util.logging.Logger;
 import org.junit.jupiter.api.Test;
@@ -280,6 +281,11 @@ class GuardTest {
                     .getMessage().contains("lacks its primary key"));
             statement.execute("alter table assent_branch add primary key (xid, branch)");
             assertTrue(guard.consumeMessage("credits", name -> "copied", NOTHING));
+            statement.execute("alter table assent_branch drop primary key");
+            assertTrue(guard.consumeMessage("credits", name -> "unchecked", NOTHING));
+            GuardRows.CHECK_TIMES.replaceAll((database, time) -> time - TimeUnit.MINUTES.toNanos(1));
+            assertTrue(assertThrows(SQLException.class, () -> guard.consumeMessage("credits", name -> "copied", NOTHING))
+                    .getMessage().contains("lacks its primary key"));
         }
     }
 

@@ -15,14 +15,18 @@ import java.util.Collections;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Locale;
+import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
 import java.util.regex.Pattern;
 import javax.sql.DataSource;
 
 /** The guard rows of one call, as docs/reference/branch-identity.md specifies them. */
 final class GuardRows {
+    /** When each database's table has last passed its check, by the hash of the URL, which may contain a password. */
+    static final Map<Integer, Long> CHECK_TIMES = new ConcurrentHashMap<>();
     private static final int TRIED = 1;
     private static final int CONFIRMED = 2;
     private static final int CANCELLED = 3;
@@ -51,9 +55,9 @@ final class GuardRows {
     private static final String AND_LOCK = " and pg_advisory_xact_lock(hashtext('assent confirms'), hashtext(xid))::text = ''"
             + " and " + DURABLE + " is not null";
     private static final Set<String> PRODUCTS = Set.of("PostgreSQL", "MariaDB", "MySQL");
-    /** The hashes of their URLs, which may contain a password. */
-    private static final Set<Integer> CHECKED_DATABASES = ConcurrentHashMap.newKeySet();
-    /** Those in which an effect has kept {@link #markFinished} from its table, as with SET LOCAL ROLE. */
+    /** MariaDB and MySQL go on without a key that has been dropped, whereas PostgreSQL fails at once. */
+    private static final long CHECK_NANOS = TimeUnit.MINUTES.toNanos(1);
+    /** The databases in which an effect has kept {@link #markFinished} from its table, as with SET LOCAL ROLE. */
     private static final Set<Integer> ROLE_SWITCHERS = ConcurrentHashMap.newKeySet();
     /** A column that differs between repetitions, as partitioning by time demands, makes a key useless. */
     private static final Pattern VARYING = Pattern.compile("(?im)^\\W+(\\w+).* (?:auto_increment|default (?:cur|\\w*\\())");
@@ -372,7 +376,7 @@ final class GuardRows {
             throw defect;
         }
         needsProbe = false;
-        CHECKED_DATABASES.add(hashDatabase());
+        CHECK_TIMES.put(hashDatabase(), System.nanoTime());
     }
 
     /** Null for a view. On MySQL, SHOW INDEX and information_schema would take the snapshot before the row is locked. */
@@ -407,7 +411,8 @@ final class GuardRows {
 
     private void checkTable() throws SQLException {
         int database = hashDatabase();
-        if (CHECKED_DATABASES.contains(database)) {
+        Long checked = CHECK_TIMES.get(database);
+        if (checked != null && (postgresql || System.nanoTime() - checked < CHECK_NANOS)) {
             return;
         }
         if (postgresql) {
@@ -424,7 +429,7 @@ final class GuardRows {
             needsProbe = definition == null || !definition.contains("\n) ENGINE="); // MySQL's mode ANSI hides it
         }
         if (!needsProbe) {
-            CHECKED_DATABASES.add(database);
+            CHECK_TIMES.put(database, System.nanoTime());
         }
     }
 
