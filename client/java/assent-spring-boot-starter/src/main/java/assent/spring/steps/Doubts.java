@@ -81,7 +81,8 @@ final class Doubts {
             if (!isReviewed(step)) {
                 jta.doubtPolicy().warn(DoubtfulWork.EMPTY_ACTIONS, DoubtPolicy.Refusal.NEVER, "the TCC step " + step.name
                         + " has only read, so it has reserved nothing for the writes of its confirm, which runs after the locks "
-                        + "of the step and its caller have ended. Write a reservation that the check of the next try counts");
+                        + "of the step and its caller have ended. Write a reservation that the check of the next try counts, or "
+                        + "list the step in assent.steps.reviewed if its confirm needs none, as with a credit");
             }
         }
 
