@@ -4,6 +4,8 @@ import static assent.steps.LateCommitChecks.assertWarns;
 import static assent.steps.Service.POSTGRESQL;
 import static assent.steps.Service.openAccount;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.spring.steps.SagaStep;
 import jakarta.persistence.CascadeType;
@@ -17,10 +19,12 @@ import jakarta.persistence.Table;
 import java.util.List;
 import java.util.Set;
 import java.util.function.Consumer;
+import org.hibernate.LazyInitializationException;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.transaction.annotation.Transactional;
 
 /** What a caller changes in the associations of a step's result is lost, because that entity is detached. */
 class ReturnedEntitiesTest {
@@ -67,12 +71,20 @@ class ReturnedEntitiesTest {
         }
     }
 
+    static class Dispatcher {
+        @Transactional
+        public void run(Runnable work) {
+            work.run();
+        }
+    }
+
     @BeforeAll
     static void start() {
         Service.connect(POSTGRESQL).execute("create table returned_parcel (id int primary key, loads int); "
                 + "create table piece (id int primary key, parcel_id int, weight int)");
         s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a",
-                "spring.main.sources=" + Depot.class.getName(), "assent.propagation.unseen-writes=warn");
+                "spring.main.sources=" + Depot.class.getName() + "," + Dispatcher.class.getName(),
+                "assent.propagation.unseen-writes=warn");
         s.jta.setIntendedWork(Set.of());
         entities = SharedEntityManagerCreator.createSharedEntityManager(s.context.getBean(EntityManagerFactory.class));
     }
@@ -102,6 +114,25 @@ class ReturnedEntitiesTest {
     @Test
     void aLostChangeOfAnElementCausesAWarning() {
         check("Piece.weight", 1, true, parcel -> parcel.pieces.get(0).weight = 5);
+    }
+
+    @Test
+    void theErrorOfALazyCollectionNamesTheStep() {
+        int id = openAccount(POSTGRESQL);
+        Service.connect(POSTGRESQL).update("insert into returned_parcel values (?, 0)", id);
+        Depot depot = s.context.getBean(Depot.class);
+        Dispatcher caller = s.context.getBean(Dispatcher.class);
+        Throwable[] notes = assertThrows(LazyInitializationException.class, () -> caller.run(() -> caller.run(() -> {
+            depot.load(id, false);
+            depot.load(id, false).pieces.size();
+        }))).getSuppressed();
+        assertEquals(1, notes.length);
+        assertTrue(notes[0].getMessage().matches("the step .*load .*Parcel.pieces.*"), notes[0].getMessage());
+        Parcel detached = entities.find(Parcel.class, id);
+        assertEquals(0, assertThrows(LazyInitializationException.class, () -> caller.run(() -> {
+            depot.load(id, true);
+            detached.pieces.size();
+        })).getSuppressed().length);
     }
 
     @Test

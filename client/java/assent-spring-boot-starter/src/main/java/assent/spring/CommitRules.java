@@ -9,10 +9,11 @@ import org.springframework.transaction.interceptor.RuleBasedTransactionAttribute
 import org.springframework.transaction.interceptor.TransactionAttribute;
 import org.springframework.transaction.interceptor.TransactionAttributeSource;
 import org.springframework.transaction.interceptor.TransactionInterceptor;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
- * Reports each method that fails and asks for a commit by {@code noRollbackFor}. A local manager has no hook for the end of a
- * method that takes part in a transaction, but Spring then consults the method's rules.
+ * Reports each method that fails and asks for a commit by {@code noRollbackFor}, and shows each exception to the transaction's
+ * {@link FailureObserver}s. A manager sees neither, but Spring consults the rules of a method that has failed.
  */
 record CommitRules(TransactionAttributeSource target, Consumer<String> listener) implements TransactionAttributeSource {
     static void watch(ListableBeanFactory beans, Consumer<String> listener) {
@@ -31,16 +32,19 @@ record CommitRules(TransactionAttributeSource target, Consumer<String> listener)
     @Override
     public TransactionAttribute getTransactionAttribute(Method method, Class<?> type) {
         TransactionAttribute attribute = target.getTransactionAttribute(method, type);
-        if (!(attribute instanceof RuleBasedTransactionAttribute rules) || rules.getRollbackRules().isEmpty()
-                || rules.getRollbackRules().stream().noneMatch(NoRollbackRuleAttribute.class::isInstance)) {
+        if (!(attribute instanceof RuleBasedTransactionAttribute rules)) {
             return attribute;
         }
         return new DelegatingTransactionAttribute(rules) {
             @Override
             public boolean rollbackOn(Throwable error) {
                 boolean rollsBack = super.rollbackOn(error);
-                if (!rollsBack) {
+                if (!rollsBack && rules.getRollbackRules().stream().anyMatch(NoRollbackRuleAttribute.class::isInstance)) {
                     listener.accept(method.getDeclaringClass().getName() + "." + method.getName());
+                }
+                if (TransactionSynchronizationManager.isSynchronizationActive()) {
+                    TransactionSynchronizationManager.getSynchronizations().stream().filter(FailureObserver.class::isInstance)
+                            .forEach(each -> ((FailureObserver) each).noteFailure(error));
                 }
                 return rollsBack;
             }

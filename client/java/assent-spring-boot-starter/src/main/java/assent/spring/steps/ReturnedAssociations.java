@@ -14,8 +14,10 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
+import java.util.TreeSet;
 import java.util.stream.Collectors;
 import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.core.NestedExceptionUtils;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.util.ReflectionUtils;
 
@@ -27,6 +29,7 @@ final class ReturnedAssociations {
     /** Those of the associated entities. */
     private final List<Value> fields = new ArrayList<>();
     private final List<Members> collections = new ArrayList<>();
+    private final Set<String> unloaded = new TreeSet<>();
 
     /** What a collection held when the step returned. */
     private record Members(Value owner, List<Object> before) {
@@ -45,7 +48,11 @@ final class ReturnedAssociations {
     private void follow(Value value, Set<Object> seen) {
         Object target = ReflectionUtils.getField(value.field(), value.entity());
         boolean isCollection = (target instanceof Collection || target instanceof Map)
-                && target.getClass().getName().startsWith("org.hibernate.") && Persistence.getPersistenceUtil().isLoaded(target);
+                && target.getClass().getName().startsWith("org.hibernate.");
+        if ((isCollection || isProxy(target)) && !Persistence.getPersistenceUtil().isLoaded(target)) {
+            unloaded.add(value.entity().getClass().getSimpleName() + "." + value.field().getName());
+            return;
+        }
         List<Object> members = isCollection ? listMembers(value.field(), value.entity()) : Collections.singletonList(target);
         if (isCollection) {
             collections.add(new Members(value, members));
@@ -54,6 +61,20 @@ final class ReturnedAssociations {
             if (isEntity(member) && seen.size() < ENTITIES_MAX && seen.add(member)) {
                 fields.addAll(StepEntities.listValues(new Object[] {member}, 0));
             }
+        }
+    }
+
+    /** Loading it for the caller instead would turn this error into the silent loss of a change to it. */
+    void explainLazyLoad(StepMethod step, Throwable error) {
+        Throwable cause = NestedExceptionUtils.getMostSpecificCause(error);
+        if (unloaded.isEmpty() || !cause.getClass().getName().equals("org.hibernate.LazyInitializationException")) {
+            return;
+        }
+        String note = "the step " + step.name + " has returned an entity without loading " + String.join(", ", unloaded)
+                + ". A step has its own entity manager, so its result is detached. Load that within the step, or load the "
+                + "entity by its id in the caller";
+        if (Arrays.stream(cause.getSuppressed()).noneMatch(earlier -> note.equals(earlier.getMessage()))) {
+            cause.addSuppressed(new IllegalStateException(note));
         }
     }
 
@@ -87,8 +108,7 @@ final class ReturnedAssociations {
     /** By their ids, or else by their contents. */
     private static Map<List<Object>, Long> countMembers(List<Object> members, EntityManagerFactory unit) {
         return members.stream().filter(Objects::nonNull).collect(Collectors.groupingBy(member -> Arrays.asList(
-                isEntity(member) || member.getClass().getName().contains("$HibernateProxy")
-                        ? unit.getPersistenceUnitUtil().getIdentifier(member)
+                isEntity(member) || isProxy(member) ? unit.getPersistenceUnitUtil().getIdentifier(member)
                         : StepEntities.copyContents(member, StepEntities.DEPTH_MAX)), Collectors.counting()));
     }
 
@@ -96,6 +116,10 @@ final class ReturnedAssociations {
         Object value = ReflectionUtils.getField(field, entity);
         return new ArrayList<>(value instanceof Map<?, ?> map ? map.values()
                 : value instanceof Collection<?> elements ? elements : List.of());
+    }
+
+    private static boolean isProxy(Object value) {
+        return value != null && value.getClass().getName().contains("$HibernateProxy");
     }
 
     private static boolean isEntity(Object value) {

@@ -4,6 +4,7 @@ import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
 import assent.spring.EntityManagers;
+import assent.spring.FailureObserver;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.Transient;
@@ -24,7 +25,6 @@ import java.util.Set;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
-import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ReflectionUtils;
 
@@ -159,7 +159,12 @@ final class StepEntities {
                 Returned.find(jta).addValues(values, beans);
             }
             ReturnedAssociations associations = new ReturnedAssociations(values, beans);
-            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+            TransactionSynchronizationManager.registerSynchronization(new FailureObserver() {
+                @Override
+                public void noteFailure(Throwable error) {
+                    associations.explainLazyLoad(step, error);
+                }
+
                 @Override
                 public void beforeCommit(boolean readOnly) {
                     if (!readOnly) {
