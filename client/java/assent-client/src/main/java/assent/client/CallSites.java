@@ -13,7 +13,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
-import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
 /** Remembers how the application has entered the guard for recent calls. A true repetition enters it in the same way. */
@@ -21,10 +20,10 @@ final class CallSites {
     private static final int CALLS_MAX = 4096;
     private static final int STRIPES = 64;
     private static final int METHODS_MAX = 8;
-    private static final Pattern PROXIES = Pattern.compile("assent\\.client\\.|java\\.|jdk\\.|kotlin\\."
-            + "|org\\.springframework\\.(?:aop|cglib|jdbc|transaction)\\.");
-    private static final Pattern DISPATCHERS = Pattern.compile("assent\\.(?:jta|spring)\\.|jakarta\\.|com\\.rabbitmq\\."
-            + "|io\\.grpc\\.|org\\.(?:apache|glassfish|junit|quartz|springframework)\\.");
+    private static final String[] PROXIES = {"assent.client.", "java.", "jdk.", "kotlin.", "org.springframework.aop.",
+        "org.springframework.cglib.", "org.springframework.jdbc.", "org.springframework.transaction."};
+    private static final String[] DISPATCHERS = {"assent.jta.", "assent.spring.", "jakarta.", "com.rabbitmq.", "io.grpc.",
+        "org.apache.", "org.glassfish.", "org.junit.", "org.quartz.", "org.springframework."};
     /** Every call passes here. With one lock, a thread that loses its core would stop all others. */
     private static final List<Map<List<String>, First>> FIRSTS =
             Stream.generate(() -> CallSites.<First>createBoundedMap(CALLS_MAX / STRIPES)).limit(STRIPES).toList();
@@ -94,13 +93,22 @@ final class CallSites {
     private static List<StackFrame> listCallers(int limit) {
         List<StackFrame> callers = new ArrayList<>();
         StackWalker.getInstance().walk(frames -> frames.filter(frame -> !isProxy(frame.getClassName()))
-                .limit(limit).allMatch(frame -> (callers.isEmpty() || !DISPATCHERS.matcher(frame.getClassName()).lookingAt())
+                .limit(limit).allMatch(frame -> (callers.isEmpty() || !hasPrefix(frame.getClassName(), DISPATCHERS))
                         && callers.add(frame)));
         return callers;
     }
 
     private static boolean isProxy(String className) {
-        return className.contains("$$") || PROXIES.matcher(className).lookingAt();
+        return className.contains("$$") || hasPrefix(className, PROXIES);
+    }
+
+    private static boolean hasPrefix(String className, String[] prefixes) {
+        for (String prefix : prefixes) {
+            if (className.startsWith(prefix)) {
+                return true;
+            }
+        }
+        return false;
     }
 
     /** Those of an object's own fields that are plain. */

@@ -27,6 +27,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 final class GuardedWork {
     /** After a message. Each costs a walk of the stack, and the thread may have turned to other work. */
     private static final int CHECKED_STATEMENTS = 100;
+    private static final Set<String> ACTIONS = Set.of("action", "try");
     private static final boolean HAS_ENTITIES = BootClasses.HAS_HIBERNATE && BootClasses.HAS_JPA;
 
     private final DoubtPolicy doubts;
@@ -306,7 +307,7 @@ final class GuardedWork {
             thread.hasPlainEnd = false;
         }
         if (entry.runs() && hasEnd && (thread.open == null || !thread.open.isCurrent())) {
-            thread.open = new Work(entry, isWatched && entry.call().op().matches("action|try"));
+            thread.open = new Work(entry, isWatched && ACTIONS.contains(entry.call().op()));
             TransactionSynchronizationManager.registerSynchronization(thread.open);
             thread.open.scope.watchCommit(doubts, "the guarded work of " + thread.open.method, entry.isEffect());
         } else if (entry.runs() && hasEnd) {
