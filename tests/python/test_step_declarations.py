@@ -5,6 +5,7 @@ import contextvars
 import functools
 import inspect
 import secrets
+import sqlite3
 import typing
 
 import django.conf
@@ -260,6 +261,38 @@ def test_the_refund_of_a_declined_payment_is_logged(sqlite, caplog, was_accepted
     run(Trial().run(lambda: step(was_accepted)))
     with stacks.expect_report(report, "changes ledger, which the step did not write", caplog):
         run((trial := Trial()).run(lambda: step(False)))
+        run(trial.finish("cancel"))
+
+
+@pytest.mark.parametrize("done, undone, report", [
+    ("update points set n = n + 1", "select 1", "logged"), ("delete from points", "select 1", "logged"),
+    ("update points set n = n + 1", "update points set n = n - 1", ""), ("insert into points values (1)", "select 1", ""),
+    ("delete from points", "insert into points values (0)", "")])
+def test_a_compensation_that_leaves_a_changed_table_is_logged(sqlite, caplog, done, undone, report):
+    def change(session, amount, sql):
+        session.execute(sqlalchemy.text(f"update account set balance = balance + {amount}"))
+        session.execute(sqlalchemy.text(sql))
+
+    sqlite.run("create table points as select 0 as n")
+    sqlite.run("insert into account values ('a', 1)")
+    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
+    step = assent.Steps(engine).saga_step(compensate=lambda session: change(session, 1, undone), name="buy")(
+        lambda session: change(session, -1, done))
+    with stacks.expect_report(report, "leaves points, whose rows the step has changed", caplog):
+        run((trial := Trial()).run(step))
+        run(trial.finish("cancel"))
+
+
+@pytest.mark.parametrize("fails, report", [(False, "logged"), (True, "")])
+def test_a_compensation_whose_guard_row_was_deleted_is_logged(sqlite, caplog, fails, report):
+    def enrol(connection):
+        connection.execute(f"insert into account values ('a', 0) {', (1, 2, 3)' * fails}")
+
+    step = assent.Steps(sqlite.connect).saga_step(compensate=lambda connection: None)(enrol)
+    with contextlib.suppress(sqlite3.OperationalError, assent.Error):
+        run((trial := Trial()).run(step))
+    sqlite.run("delete from assent_branch where state > 0")
+    with stacks.expect_report(report, "has committed, but its guard row is gone", caplog):
         run(trial.finish("cancel"))
 
 

@@ -33,6 +33,8 @@ traced: collections.Counter[Declaration] = collections.Counter()
 # What this process has seen of each step: the tables of all its calls, and those of its inner steps.
 own_tables: dict[Declaration, set[str]] = collections.defaultdict(set)
 inner_tables: dict[Declaration, set[str]] = collections.defaultdict(set)
+changed_tables: dict[Declaration, set[str]] = collections.defaultdict(set)  # in which it has updated or deleted rows
+committed_branches = collections.deque[str](maxlen=4096)  # of recent steps; their names are random
 
 
 @dataclasses.dataclass
@@ -62,6 +64,7 @@ async def record_tables(declaration: Declaration, call: Call, local: Local, guar
     if len(own_tables[declaration]) + len(inner_tables[declaration]) < TABLE_BITS:
         own_tables[declaration].update(tables)
         inner_tables[declaration].update(local.inner_tables)
+        changed_tables[declaration].update(table for table, is_changed in tables.items() if is_changed)
     is_telling = (not tables and local.has_statements) if declaration.keeps_result else bool(tables)
     token = HAS_HOOKS if local.has_hooks() else 0
     if is_telling and not local.has_hidden_write and not declaration.always_compensates:
@@ -91,7 +94,7 @@ def compare_hooks(declaration: Declaration, token: int, local: Local) -> None:
 
 
 def compare_tables(declaration: Declaration, token: int, local: Local) -> None:
-    """After a compensation.  It may well insert into a table of its own."""
+    """After a compensation.  It may well insert into a table of its own, or leave the step's audit rows."""
     tables = (local.written_tables or {}) if token & IS_RECORDED else {}
     is_disjoint = not any(token & hash_table(table) for table in tables)
     for table, is_changed in sorted(tables.items()):
@@ -102,6 +105,21 @@ def compare_tables(declaration: Declaration, token: int, local: Local) -> None:
                 "has declined, found its work done or delegated it, raise an exception or say so in its `result`.  "
                 "A cascade may delete the rows of other transactions"
             )
+    for table in changed_tables[declaration].difference(tables) if tables and not local.has_hidden_write else ():
+        if token & hash_table(table):
+            warn_once(
+                f"the compensation of {declaration.name} leaves {table}, whose rows the step has changed: undo that "
+                "too, or give it the parameter `result` if that change is meant to stay"
+            )
+
+
+def check_missing_row(declaration: Declaration, call: Call) -> None:
+    """The cluster does not know whether a step has committed.  A restore removes the work along with the row."""
+    if call.branch in committed_branches:
+        warn_once(
+            f"the step {declaration.name} has committed, but its guard row is gone, so the rollback may leave its "
+            "work: keep guard rows until their transactions have ended"
+        )
 
 
 @contextlib.contextmanager

@@ -50,6 +50,8 @@ from ._single_use import make_context
 from ._step_audit import (
     Work,
     check_missed_rows,
+    check_missing_row,
+    committed_branches,
     compare_hooks,
     compare_tables,
     record_tables,
@@ -466,6 +468,7 @@ class Steps:
                             work.function = declaration.function
             if work.verdict != "RUN":
                 raise Error("TXN_DECIDED", f"the step {declaration.name} was cancelled before it could run")
+            committed_branches.append((step_scope.step or UNREGISTERED).branch)
             if declaration.expects_change():
                 check_missed_rows(declaration, "function", work.local)
             for database in scope.step_databases:
@@ -571,6 +574,8 @@ class Steps:
                     if work.verdict == "RUN" and call.op == "cancel":
                         compare_hooks(declaration, work.token, work.local)
                         work.undone_result = kept["value"] if kept and kept.get(HAS_WRITTEN) else None
+        if work.verdict == "EMPTY":
+            check_missing_row(declaration, call)
         if work.verdict == "RUN":
             check_missed_rows(declaration, call.op, work.local)
         if work.verdict == "RUN" and call.op == "cancel":
