@@ -360,12 +360,13 @@ static void take_response(struct call *c, int status, const char *error)
         if (c->keeps_result)
             call_keep_result(c);
     } else if (error[0] == 0) { /* 2xx, but its body says otherwise */
-        const char *cause = !unreadable ? ""
-                            : c->is_step
-                                ? "the response is not that of a step's callback; check the service's URL: "
-                            : caller_answer_size(http) > CALLER_BODY_MAX
-                                ? "the response is too large to find its outcome: "
-                                : "the response is not one complete JSON object, so its outcome is unknown: ";
+        const char *cause =
+            status == 202 && !unreadable ? "the work counts as unfinished until a call gets 200: "
+            : !unreadable                ? ""
+            : c->is_step ? "the response is not that of a step's callback; check the service's URL: "
+            : caller_answer_size(http) > CALLER_BODY_MAX
+                ? "the response is too large to find its outcome: "
+                : "the response is not one complete JSON object, so its outcome is unknown: ";
         const size_t size = (size_t)snprintf(text, sizeof(text), "%s", cause);
         caller_answer_text(http, status, text + size, sizeof(text) - size);
         error = text;

@@ -149,6 +149,16 @@ static void retry_after_is_honoured(void **state)
     }
 }
 
+static void the_error_explains_why_202_is_repeated(void **state)
+{
+    struct world *w = *state;
+    world_executor(w, (struct executor_config){0});
+    action(w, "a", SM_STYLE_NATIVE, "/status/202", "");
+    assert_int_equal(outcome(w, "a"), SM_OUTCOME_ERROR);
+    assert_string_equal(sm_text(&w->h, "branches.0.lastError"),
+                        "the work counts as unfinished until a call gets 200: HTTP 202");
+}
+
 static void confirm_knows_success_and_error_alone(void **state)
 {
     struct world *w = *state;
@@ -610,6 +620,7 @@ int main(void)
         T(a_word_inside_of_data_is_dtms_alone),
         T(an_unfinished_answer_does_not_lengthen_the_wait),
         T(retry_after_is_honoured),
+        T(the_error_explains_why_202_is_repeated),
         T(confirm_knows_success_and_error_alone),
         T(a_dtm_call_on_the_wire),
         T(a_redirect_of_dtm_loses_body_and_parameters),
