@@ -117,6 +117,9 @@ def test_signatures_of_the_vectors_cover_every_part(sqlite, monkeypatch):
         monkeypatch.setattr(_call.time, "time", lambda: now)
         with pytest.raises(assent.Refused, match="five minutes"), guard.enter(connection, request):
             pass
+    own_try = dataclasses.replace(request, headers={"Assent-Xid": "a", "Assent-Branch": "b", "Assent-Op": "try"})
+    with pytest.raises(assent.Refused, match="own try is unsigned"), guard.enter(connection, own_try):
+        pass
 
 
 @pytest.mark.parametrize("name, value, message", [

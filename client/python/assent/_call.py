@@ -88,7 +88,10 @@ def verify_signature(request: Request, keys: Sequence[bytes]) -> None:
     parts = dict(part.partition("=")[::2] for part in headers.get("signature", "").split(","))
     signed_ms, given = parts.get("t", ""), parts.get("v3", "")
     if not re.fullmatch(r"[0-9]{1,19}", signed_ms) or not re.fullmatch(r"[0-9a-f]{64}", given):
-        raise Refused("the call has no Assent-Signature with v3: set branch-secret on the nodes", 401)
+        remedy = "set branch-secret on the nodes"
+        if headers.get("op") == "try" and "attempt" not in headers:
+            remedy = "an application's own try is unsigned, so authenticate it yourself and guard it with key=None"
+        raise Refused(f"the call has no Assent-Signature with v3: {remedy}", 401)
     signed = [headers.get(name, "") for name in SIGNED]
     heads = ("\n".join([signed_ms, request.method, target, *signed, ""]) for target in list_targets(request))
     texts = (head.encode(errors="backslashreplace") + request.body for head in heads)
