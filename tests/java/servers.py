@@ -8,6 +8,8 @@ from processes import free_ports
 
 PASSWORD = "secret"
 KEY = "0123456789abcdef"
+# An account that may not see triggers and routines.
+CLERK = f"create user {{0}} identified by '{PASSWORD}'; grant select, insert, update, delete, create on `tenant%`.* to {{0}}"
 
 
 class Servers(contextlib.ExitStack):
@@ -26,7 +28,7 @@ class Servers(contextlib.ExitStack):
         self.postgresql.execute(f"create role assent login password '{PASSWORD}'; create database bank owner assent")
         self.mariadb.execute(f"create user assent@'127.0.0.1' identified by '{PASSWORD}';"
                              "grant all on bank.* to assent@'127.0.0.1'; grant process on *.* to assent@'127.0.0.1';"
-                             "grant all on `tenant%`.* to assent@'127.0.0.1'")
+                             "grant all on `tenant%`.* to assent@'127.0.0.1';" + CLERK.format("clerk@'127.0.0.1'"))
 
     def start_pooler(self):
         """PgBouncer before the database `pooled`.  Returns its port."""
@@ -39,7 +41,8 @@ class Servers(contextlib.ExitStack):
         mysql = self.enter_context(MySql(["performance-schema=ON"], mysqld=mysqld))
         mysql.execute(f"create user assent identified by '{PASSWORD}'; grant all on bank.* to assent;"
                       "grant process, xa_recover_admin on *.* to assent;"
-                      "grant select on performance_schema.data_lock_waits to assent")
+                      "grant select on performance_schema.data_lock_waits to assent;"
+                      "grant all on `tenant%`.* to assent;" + CLERK.format("clerk"))
         return mysql.port
 
     def psql(self, sql):

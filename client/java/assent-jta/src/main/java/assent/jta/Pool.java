@@ -76,6 +76,7 @@ final class Pool {
         this.target = target;
         this.identityCheck = new IdentityCheck(resource);
         this.roleCheck = new RoleCheck(resource);
+        resource.catalog = new Catalog(target);
     }
 
     static boolean isIsolationLevel(int level) {

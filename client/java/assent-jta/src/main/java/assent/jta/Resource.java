@@ -30,6 +30,8 @@ final class Resource {
     /** Those that are in use. */
     final Set<Pool.Lease> leases = ConcurrentHashMap.newKeySet();
     final TenantTables tenantTables;
+    /** Null unless it has a pool. */
+    volatile Catalog catalog;
     private final AssentClient client;
     private final String name;
     private final Connector connector;

@@ -198,7 +198,8 @@ final class StepChecks {
     private void compare(Use use, Map<String, Boolean> own) throws SQLException {
         for (Map.Entry<String, Boolean> table : use.tables.entrySet()) {
             Boolean written = own.get(table.getKey());
-            String name = table.getKey().equals(UnseenWrites.ANY) ? resource.name() : "the table " + table.getKey();
+            String name = table.getKey().equals(UnseenWrites.ANY) ? "the database " + resource.name() + " (for steps, one of "
+                    + "MariaDB or MySQL counts as one table)" : "the table " + table.getKey();
             if (Boolean.TRUE.equals(written)) {
                 use.doubt.report("it uses " + name + ", to which its caller may write in a transaction of its own. The step "
                         + "misses the caller's rows, and the caller may overwrite the step's. Move that write into a step");

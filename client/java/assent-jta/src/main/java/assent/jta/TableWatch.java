@@ -21,10 +21,12 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 
 /**
  * The tables and locks that one branch has used, and the writes that it may have missed. PostgreSQL's locks name the
- * tables, also behind views, functions and triggers. MariaDB and MySQL do not list theirs, so a database counts as one table.
+ * tables, also behind views, functions and triggers. MariaDB and MySQL do not list theirs, so the words of the statements
+ * stand in for them, if the {@link Catalog} allows that.
  */
 final class TableWatch {
     private static final String TABLES = "select relnamespace::regnamespace || '.' || relname, "
@@ -40,6 +42,7 @@ final class TableWatch {
             + "using (engine) where table_schema = database() and table_name = ? and table_type = 'BASE TABLE' "
             + "and transactions = 'NO'";
     private static final String FOREIGN_KEY_VIOLATION = "23503";
+    private static final int STATEMENTS_MAX = 1000;
     private static final Pattern TEMPORARY = Pattern.compile(Jdbc.LEADING + "(?:create|drop)\\s+(?:or\\s+replace\\s+)?temporary");
     /** These two forms only spare a warning: such a write or locking query waits for a row that it would otherwise miss. */
     private static final Pattern PLAIN_INSERT = Pattern.compile(Jdbc.LEADING + "insert\\b(?!.*\\b(?:select|ignore)\\b)");
@@ -72,8 +75,10 @@ final class TableWatch {
     private final WriteWatch writeWatch;
     /** The checksums of the writes that were hidden when a statement searched for rows. */
     private final Set<String> missed = ConcurrentHashMap.newKeySet();
-    /** The words of those statements. They stand in for the tables where the server cannot list those. */
-    private final Set<String> words = ConcurrentHashMap.newKeySet();
+    /** Those statements. Their words stand in for the tables where the server cannot list those. */
+    private final Set<String> searches = ConcurrentHashMap.newKeySet();
+    /** At MariaDB or MySQL, or in a step: the statements that may have written. */
+    private final Set<String> writeStatements = new HashSet<>();
     /** PostgreSQL: the same for the statements that search no rows themselves, and the tables that those name. */
     private final Set<String> missedByTriggers = new HashSet<>();
     private final Set<String> targets = new HashSet<>();
@@ -158,12 +163,16 @@ final class TableWatch {
     void noteStatement(String sql, Object result) throws SQLException {
         statements++;
         locks = null;
+        boolean isQuery = result instanceof ResultSet || Boolean.TRUE.equals(result);
+        boolean changes = result != null && Jdbc.seemsToWrite(sql, result) && !StatementWatch.isControl(sql);
+        if ((session.isMysql() || transaction.completion.step() != null)
+                && (changes || !isQuery || sql == null || sql.indexOf(';') >= 0)) {
+            addStatement(writeStatements, sql);
+        }
         if (result == null) {
             increments.noteResult(OwnSql.find() == null && transaction.completion.step() == null ? sql : null, null);
             return;
         }
-        boolean isQuery = result instanceof ResultSet || Boolean.TRUE.equals(result);
-        boolean changes = Jdbc.seemsToWrite(sql, result) && !StatementWatch.isControl(sql);
         firstQuery = hasQueried ? firstQuery : transaction.findBoundary();
         hasQueried |= isQuery;
         hasChangedRows |= changes;
@@ -237,7 +246,7 @@ final class TableWatch {
         if (!hidden.isEmpty() && !isPlainInsert(sql) && !StatementWatch.isControl(sql)
                 && !locksRowByKey(sql, result, takesLock)) {
             missed.addAll(hidden);
-            words.addAll(UnseenWrites.listWords(sql));
+            addStatement(searches, sql);
         } else if (!hidden.isEmpty() && session.isPostgresql()) {
             Matcher target = Jdbc.TARGET.matcher(sql);
             if (target.lookingAt()) {
@@ -245,6 +254,10 @@ final class TableWatch {
                 targets.add(target.group(2).toLowerCase(Locale.ROOT));
             }
         }
+    }
+
+    private static void addStatement(Set<String> statements, String sql) {
+        statements.add(sql == null || statements.size() >= STATEMENTS_MAX && !statements.contains(sql) ? Catalog.UNKNOWN : sql);
     }
 
     private void checkSnapshot(boolean takesLock, boolean isQuery) throws SQLException {
@@ -398,8 +411,9 @@ final class TableWatch {
             Map<String, Boolean> tables = session.isExposed() ? Map.of(UnseenWrites.ANY, true) : statements == 0 ? Map.of()
                     : listTables(writeWatch == null || writeWatch.hasWritten());
             for (Map.Entry<String, Boolean> table : tables.entrySet()) {
-                if (table.getValue()) {
-                    checksums.addAll(UnseenWrites.listChecksums(resource, session, removeSchema(table.getKey())));
+                for (String name : !table.getValue() ? Set.<String>of() : session.isMysql() ? listWrittenNames()
+                        : Set.of(removeSchema(table.getKey()))) {
+                    checksums.addAll(UnseenWrites.listChecksums(resource, session, name));
                 }
             }
         } catch (SQLException e) { // the transaction is aborted, or a result is being streamed
@@ -408,36 +422,57 @@ final class TableWatch {
         return checksums;
     }
 
+    /** MariaDB and MySQL. A statement may write any table that it names. */
+    private Set<String> listWrittenNames() {
+        if (resource.catalog.explainHiddenTables(session, writeStatements) != null) {
+            return Set.of(UnseenWrites.ANY);
+        }
+        resource.catalog.recheck(null);
+        Set<String> names = new HashSet<>();
+        for (String sql : writeStatements) {
+            UnseenWrites.listWords(sql).stream().filter(resource.catalog::hasTable).forEach(names::add);
+            Matcher target = Jdbc.TARGET.matcher(sql);
+            if (target.lookingAt()) { // it may be newer than the catalog
+                names.add(target.group(2));
+            }
+        }
+        names.add(names.isEmpty() ? UnseenWrites.ANY : UnseenWrites.SOME);
+        return names;
+    }
+
     /** Whether it may have used a table that another part of the transaction has written. It reports nothing. */
     boolean mayHaveMissedWrite() {
         try {
-            return session.isExposed()
-                    || !missed.isEmpty() && UnseenWrites.findHidden(missed, resource, session, listUsedNames()) != null;
+            return session.isExposed() || !missed.isEmpty()
+                    && unseen.findHidden(missed, resource, session, listUsedNames(), listUncheckedSearches()) != null;
         } catch (SQLException e) { // the transaction is aborted
             return true;
         }
     }
 
     private Set<String> listUsedNames() throws SQLException {
-        Set<String> names = new HashSet<>(session.isPostgresql() ? Set.of() : words);
-        listTables(false).keySet().forEach(table -> names.add(removeSchema(table)));
-        return names;
+        return listTables(false).keySet().stream().map(TableWatch::removeSchema).collect(Collectors.toSet());
+    }
+
+    /** Those whose tables the server does not list. */
+    private Set<String> listUncheckedSearches() {
+        return session.isPostgresql() ? Set.of() : searches;
     }
 
     /** PostgreSQL's message names the table in which a foreign key has found no row. */
     void noteError(SQLException error) {
         if (error != null && FOREIGN_KEY_VIOLATION.equals(error.getSQLState())) {
             missed.addAll(unseen.listHidden(transaction));
-            words.addAll(UnseenWrites.listWords(error.getMessage()));
+            addStatement(searches, error.getMessage());
         }
     }
 
     /** Call it before a rollback, on any thread. The application may have failed because it has missed a row. */
     void explainRollback() {
         try {
-            String table = missed.isEmpty() ? null : UnseenWrites.findHidden(missed, resource, session, words);
-            if (table != null) {
-                unseen.warnOfFailure(resource, table);
+            String place = missed.isEmpty() ? null : unseen.findHidden(missed, resource, session, List.of(), searches);
+            if (place != null) {
+                unseen.warnOfFailure(place);
             }
         } catch (SQLException e) {
             AssentJta.LOG.log(Level.DEBUG, "Cannot compare the tables of a failed transaction", e);
@@ -450,13 +485,13 @@ final class TableWatch {
             missed.addAll(unseen.listHidden(transaction));
         }
         if (!missed.isEmpty() && !listUsedNames().isEmpty()) {
-            unseen.compare(missed, resource, session, listUsedNames());
+            unseen.compare(missed, resource, session, listUsedNames(), listUncheckedSearches());
         }
         List<String> indirect = missedByTriggers.isEmpty() ? List.of() : listTables(wrote).entrySet().stream()
                 .filter(Map.Entry::getValue).map(table -> removeSchema(table.getKey()))
                 .filter(table -> !targets.contains(table.toLowerCase(Locale.ROOT))).toList();
         if (!indirect.isEmpty()) {
-            unseen.compare(missedByTriggers, resource, session, indirect);
+            unseen.compare(missedByTriggers, resource, session, indirect, List.of());
         }
         List<String> writes = wrote && transaction.completion.isNested() ? listWrites() : List.of();
         if (transaction.completion.isNested()) {

@@ -32,6 +32,8 @@ import java.util.zip.CRC32;
 final class UnseenWrites {
     /** As a table, it stands for all of its database. As a checksum, it stands for all of any database. */
     static final String ANY = "*";
+    /** It accompanies the tables of MariaDB and MySQL, so that a database with writes can be recognized. */
+    static final String SOME = "";
     private static final String DECLARATION = ". If the work is correct, set assent.propagation.unseen-writes=allow";
     private static final int CHECKSUMS_MAX = 200;
     private static final int GENERATOR_FRAMES = 40;
@@ -178,10 +180,10 @@ final class UnseenWrites {
         }
         Pool.Lease lease = request.completion.findLease(resource);
         if (!TableWatch.isPlainInsert(sql)) {
-            if (lease != null && !lease.tables().listWrites().isEmpty()) {
-                reportTable(resource, ANY);
+            if (lease != null && !session.isMysql() && !lease.tables().listWrites().isEmpty()) {
+                report(describeMiss(describeDatabase(resource, "the statement runs outside any transaction")));
             }
-            compare(listHidden(null), resource, session, listWords(sql));
+            compare(listHidden(null), resource, session, List.of(), List.of(sql == null ? Catalog.UNKNOWN : sql));
         }
         if (Jdbc.startsWithWrite(sql)) {
             noteWrite(null, resource);
@@ -203,37 +205,51 @@ final class UnseenWrites {
     }
 
     /** Reports the first of the tables that has a hidden write. */
-    void compare(Set<String> hidden, Resource resource, Session session, Collection<String> tables) throws SQLException {
-        String table = findHidden(hidden, resource, session, tables);
-        if (table != null) {
-            reportTable(resource, table);
+    void compare(Set<String> hidden, Resource resource, Session session, Collection<String> tables, Collection<String> statements)
+            throws SQLException {
+        String place = findHidden(hidden, resource, session, tables, statements);
+        if (place != null) {
+            report(describeMiss(place));
         }
     }
 
-    /** That table, or null. */
-    static String findHidden(Set<String> hidden, Resource resource, Session session, Collection<String> tables)
-            throws SQLException {
+    /** Describes that table, or returns null. The words of the statements count as tables too. */
+    String findHidden(Set<String> hidden, Resource resource, Session session, Collection<String> tables,
+            Collection<String> statements) throws SQLException {
+        boolean isWhole = hidden.contains(ANY) || isHidden(hidden, resource, session, ANY);
         Set<String> names = new HashSet<>(tables);
-        names.add(ANY);
-        for (String table : names) {
-            List<String> checksums = listChecksums(resource, session, table);
-            if (hidden.contains(ANY) ? table.equals(ANY) : hidden.contains(checksums.get(resource.seemsUnregistered() ? 1 : 0))) {
-                return table;
+        statements.forEach(sql -> names.addAll(listWords(sql)));
+        for (String table : isWhole ? Set.<String>of() : names) {
+            if (isHidden(hidden, resource, session, table)) {
+                return "the table " + table + " of " + resource.name();
             }
         }
-        return null;
+        if (session.isMysql() && (isWhole || isHidden(hidden, resource, session, SOME))) {
+            String cause = resource.catalog.explainHiddenTables(session, statements);
+            if (cause != null) {
+                return describeDatabase(resource, cause);
+            } else if (!isWhole) {
+                resource.catalog.recheck(prepareWarning(describeMiss(
+                        describeDatabase(resource, "it has a new view, routine, trigger or cascading key"))));
+            }
+        }
+        return isWhole ? describeDatabase(resource, "the writer has not named its tables") : null;
     }
 
-    void reportTable(Resource resource, String table) {
-        report(describeMiss(resource, table));
+    private static boolean isHidden(Set<String> hidden, Resource resource, Session session, String table) throws SQLException {
+        return hidden.contains(listChecksums(resource, session, table).get(resource.seemsUnregistered() ? 1 : 0));
     }
 
-    void warnOfFailure(Resource resource, String table) {
-        prepareWarning("a transaction rolls back, perhaps because " + describeMiss(resource, table)).run();
+    private static String describeDatabase(Resource resource, String cause) {
+        return "the database " + resource.name() + " (it counts as one table, because " + cause + ")";
     }
 
-    private static String describeMiss(Resource resource, String table) {
-        return "a statement uses " + (table.equals(ANY) ? "" : "the table " + table + " of ") + resource.name() + ", and cannot "
+    void warnOfFailure(String place) {
+        prepareWarning("a transaction rolls back, perhaps because " + describeMiss(place)).run();
+    }
+
+    private static String describeMiss(String place) {
+        return "a statement uses " + place + ", and cannot "
                 + "see what another part of its transaction has written there. Each request, each step and each method with "
                 + "REQUIRES_NEW or NOT_SUPPORTED has its own transaction in the database. Do work that depends on a write in the "
                 + "same request and transaction";
