@@ -50,8 +50,9 @@ final class Pool {
             Connection.TRANSACTION_REPEATABLE_READ, "repeatable read", Connection.TRANSACTION_SERIALIZABLE, "serializable");
     /** MariaDB refuses a commit and a rollback with the same error. These statements may have attempted the latter. */
     private static final Pattern MAY_ROLL_BACK = Pattern.compile("(?i)\\b(?:rollback|call|execute)\\b");
-    private static final String REFUSED_IN_BRANCH = "within a JTA transaction, the server refuses DDL, TRUNCATE, LOCK TABLES, "
-            + "BEGIN, COMMIT and ROLLBACK, also those of a procedure, and any statement after a deadlock";
+    private static final String REFUSED_IN_BRANCH = "a statement that would commit cannot run in a global transaction. The "
+            + "server refuses DDL, TRUNCATE, LOCK TABLES, BEGIN, COMMIT and ROLLBACK, also those of a procedure, and any "
+            + "statement after a deadlock. Use DELETE instead of TRUNCATE, and run DDL outside the transaction";
     private static final String NO_PRIVILEGE = "42501";
     /** MariaDB and MySQL: no such table, no privilege on it. */
     private static final Set<Integer> NO_GUARD_TABLE = Set.of(1146, 1142);
