@@ -1,5 +1,7 @@
 package assent.client.internal;
 
+import static assent.client.internal.Slots.hash;
+
 import assent.client.Call;
 import java.sql.Connection;
 import java.util.Arrays;
@@ -9,15 +11,12 @@ import java.util.Objects;
 public final class WaitingMessages {
     /** Two for each message: the hashes of its transaction with its URL, and with its key. */
     private static final long[] HASHES = new long[4096];
-    /** A slot holds the latest message with a key whose hash leads there. It needs no lock, since a lost entry does no harm. */
-    private static final Sent[] SENT = new Sent[4096];
+    /** The resources of the messages with a key. */
+    private static final Slots<String> SENT = new Slots<>();
     private static final ThreadLocal<Running> RUNNING = new ThreadLocal<>();
     private static int next;
 
     private WaitingMessages() {
-    }
-
-    private record Sent(long hash, String resource) {
     }
 
     /** A guarded call. {@code connection} is null unless the messages on it may wait for the call's transaction. */
@@ -46,11 +45,8 @@ public final class WaitingMessages {
 
     /** Records a message. Returns whether its transaction has sent the previous one with this URL and key at another resource. */
     public static boolean switchesResource(String xid, String url, String key, String resource) {
-        long hash = hash(xid, url + " " + key);
-        int slot = Math.floorMod(Long.hashCode(hash), SENT.length);
-        Sent previous = SENT[slot];
-        SENT[slot] = new Sent(hash, resource);
-        return previous != null && previous.hash == hash && !previous.resource.equals(resource);
+        String previous = SENT.swap(xid, url + " " + key, resource);
+        return previous != null && !previous.equals(resource);
     }
 
     /** Whether the thread undoes a transaction that has had a message with this URL or key. */
@@ -64,9 +60,5 @@ public final class WaitingMessages {
         synchronized (WaitingMessages.class) {
             return Arrays.stream(HASHES).anyMatch(hash -> hash == ofUrl || hash == ofKey);
         }
-    }
-
-    private static long hash(String xid, String target) {
-        return ((long) xid.hashCode() << Integer.SIZE) + target.hashCode();
     }
 }
