@@ -84,7 +84,8 @@ final class CallSites {
         }
         if (verdict == Verdict.EMPTY && call.followsSuccess()) {
             Warnings.CLIENT.reportMistake("the guard skips the compensation at " + site + ", although its action has succeeded, "
-                    + "so the rollback may leave that work. Enter the guard in the action too, on the same database");
+                    + "so the rollback may leave that work. Enter the guard in the action too, on the same database, and "
+                    + "delete no guard row of an unfinished transaction");
         }
         return verdict;
     }

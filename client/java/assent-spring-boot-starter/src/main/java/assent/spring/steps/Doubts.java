@@ -166,6 +166,14 @@ final class Doubts {
         }
     }
 
+    void warnOfDeletedRow(StepMethod step) {
+        String mistake = "the step " + step.name + " has committed, but its guard row is gone, so the rollback leaves its work. "
+                + "Delete no row of assent_branch while its transaction is unfinished";
+        if (warned.add(mistake)) {
+            LOG.log(Level.WARNING, "This may be a mistake: {0}", mistake);
+        }
+    }
+
     private void report(StepMethod step, String reason) {
         if (isReviewed(step)) {
             return;

@@ -57,7 +57,11 @@ final class StepCallbacks {
             Overwrites overwrites = new Overwrites(null);
             for (int attempt = 1;; attempt++) {
                 try {
-                    return runGuarded(step, call, payload, body.path("result"), database, overwrites);
+                    Guard.Verdict verdict = runGuarded(step, call, payload, body.path("result"), database, overwrites);
+                    if (runner.committed.swap(call.branch(), name, null) != null && verdict == Guard.Verdict.EMPTY) {
+                        runner.doubts.warnOfDeletedRow(step.method);
+                    }
+                    return verdict;
                 } catch (RuntimeException e) {
                     if (!overwrites.isStale() || attempt == STALE_ATTEMPTS) {
                         throw e;

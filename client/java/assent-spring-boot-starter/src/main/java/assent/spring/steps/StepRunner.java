@@ -4,6 +4,7 @@ import static org.springframework.transaction.TransactionDefinition.ISOLATION_DE
 
 import assent.client.AssentException;
 import assent.client.Guard;
+import assent.client.internal.Slots;
 import assent.jta.AssentJta;
 import assent.jta.StepTransactions;
 import assent.spring.BootClasses;
@@ -36,6 +37,8 @@ final class StepRunner {
     final StepJson json;
     final Doubts doubts;
     final CompensationCheck compensations = new CompensationCheck();
+    /** The recent steps that have committed and had no callback yet. The cluster does not learn of a step's commit. */
+    final Slots<Boolean> committed = new Slots<>();
     private final SpringInternals.Hooks hooks = SpringInternals.Hooks.resolve();
     private final StepSettings settings;
 
@@ -125,6 +128,7 @@ final class StepRunner {
                 }
                 return value;
             });
+            committed.swap(attempt.branch(), method.name, true);
             if (BootClasses.HAS_JPA) {
                 StepEntities.watchResult(method, result, owners, settings.beans(), jta);
             }
