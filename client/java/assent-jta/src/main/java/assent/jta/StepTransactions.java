@@ -42,13 +42,21 @@ public final class StepTransactions {
      * @param missedRows whether an update or deletion has matched no row
      * @param missedUpdates the tables in which an update has matched no row, and no insert has followed
      * @param hasOnlyRead whether it has run queries, but neither a write nor an evident call of a function
+     * @param onlyModified the names of the modified tables into which it has not inserted
+     * @param statements those that may have written
      */
-    public record Changes(long written, long modified, boolean missedRows, long missedUpdates, boolean hasOnlyRead) {
+    public record Changes(long written, long modified, boolean missedRows, long missedUpdates, boolean hasOnlyRead,
+            Set<String> onlyModified, Set<String> statements) {
         public static final long ALL = (1L << 61) - 1;
 
         /** The bit of a table without its schema. */
         public static long hashTable(String table) {
             return 1L << Math.floorMod(table.toLowerCase(Locale.ROOT).hashCode(), 61);
+        }
+
+        /** A statement may write any table that it names. */
+        public boolean mayHaveWritten(String table) {
+            return statements.stream().flatMap(sql -> UnseenWrites.listWords(sql).stream()).anyMatch(table::equalsIgnoreCase);
         }
     }
 

@@ -86,7 +86,10 @@ final class TableWatch {
     private final Set<String> changedTables = new HashSet<>();
     /** The tables of its simple locking queries. Any other lock counts as {@link UnseenWrites#ANY}. */
     private final Set<String> lockedTables = new HashSet<>();
-    private StepTransactions.Changes changes = new StepTransactions.Changes(0, 0, false, 0, false);
+    /** In a step: the tables into which it has inserted, and the others whose rows it has changed. */
+    private final Set<String> insertedTables = new HashSet<>();
+    private final Set<String> onlyModified = new HashSet<>();
+    private StepTransactions.Changes changes = new StepTransactions.Changes(0, 0, false, 0, false, Set.of(), Set.of());
     private long statements;
     /** PostgreSQL's response since the last statement, or null. */
     private Map<String, Boolean> locks;
@@ -285,19 +288,23 @@ final class TableWatch {
         long table = named ? StepTransactions.Changes.hashTable(target.group(2)) : StepTransactions.Changes.ALL;
         long bit = foundRows ? table : 0;
         boolean missed = !foundRows && named && target.group(1) == null;
+        if (named && foundRows) {
+            (target.group(1) == null ? onlyModified : insertedTables).add(target.group(2).toLowerCase(Locale.ROOT));
+            onlyModified.removeAll(insertedTables);
+        }
         changes = new StepTransactions.Changes(changes.written() | bit,
                 changes.modified() | (named && target.group(1) == null ? bit : 0),
                 changes.missedRows() || missed,
                 named && target.group(1) != null ? changes.missedUpdates() & ~table // the second half of an upsert
                         : changes.missedUpdates() | (missed && !target.group().matches("(?is).*\\bdelete\\s.*") ? table : 0),
-                false);
+                false, onlyModified, writeStatements);
     }
 
     /** Of a step or callback. Its queries may have written anything, unless a statement has evidently changed rows. */
     StepTransactions.Changes getChanges() {
         return hasQueried && changes.written() == 0 && !changes.missedRows() || session.isExposed()
                 ? new StepTransactions.Changes(StepTransactions.Changes.ALL, 0, false, 0,
-                        !hasCalledFunction && !session.isExposed()) : changes;
+                        !hasCalledFunction && !session.isExposed(), Set.of(), Set.of()) : changes;
     }
 
     boolean hasChangedRows() {

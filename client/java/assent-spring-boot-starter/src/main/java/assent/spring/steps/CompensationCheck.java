@@ -25,6 +25,8 @@ final class CompensationCheck {
     /** By a step's name, the tables that any of its calls have written, and those of the steps that it has called. */
     private final Map<String, Long> ownTables = new ConcurrentHashMap<>();
     private final Map<String, Long> innerTables = new ConcurrentHashMap<>();
+    /** By a step's name and token, the tables in which each of those calls has updated or deleted rows, but inserted none. */
+    private final Map<List<Object>, List<String>> modifiedTables = new ConcurrentHashMap<>();
 
     /** Call it after the step's last statement, when its method has returned. {@code outer} has called it, or is null. */
     void recordStep(BoundStep step, StepMethod outer, String xid, String branch, Changes changes) {
@@ -38,6 +40,8 @@ final class CompensationCheck {
                 : changes.written() != Changes.ALL ? IS_KNOWN | changes.written() : 0;
         if (token != 0 && calls.merge(List.of(step.method.name, token), 1,
                 (count, one) -> Math.min(count, CALLS_MAX) + one) <= CALLS_MAX) {
+            modifiedTables.merge(List.of(step.method.name, token), changes.onlyModified().stream().sorted().toList(),
+                    (earlier, now) -> earlier.stream().filter(now::contains).toList());
             run(step, jdbc -> jdbc.update("update assent_branch set token = ? where xid = ? and branch = ?", token, xid, branch));
         }
     }
@@ -77,7 +81,19 @@ final class CompensationCheck {
                 doubt.warnUnlessRefused(DoubtfulWork.EMPTY_ACTIONS,
                         "an UPDATE of its " + call.op() + " has matched no row, but that counts as done. Throw or "
                         + "return false to have it repeated");
+            } else if (token > IS_KNOWN && (changes.written() & token) != 0) { // otherwise it undoes the step in another way
+                checkOmissions(step, token, changes, doubt);
             }
+        }
+    }
+
+    /** Inserted rows may be meant to stay, as those of an audit log are. A trigger may undo the others. */
+    private void checkOmissions(BoundStep step, long token, Changes changes, Doubts.Call doubt) {
+        List<String> omitted = modifiedTables.getOrDefault(List.<Object>of(step.method.name, token), List.of()).stream()
+                .filter(table -> !changes.mayHaveWritten(table)).toList();
+        if (!omitted.isEmpty() && !hasTrigger(step, changes.written())) {
+            doubt.logOnce("its compensation does not write the table " + omitted.get(0) + ", in which the step has updated or "
+                    + "deleted rows, so that change stays after the rollback");
         }
     }
 
