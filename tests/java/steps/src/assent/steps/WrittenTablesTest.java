@@ -1,0 +1,186 @@
+package assent.steps;
+
+import static assent.steps.Shop.store;
+import static assent.steps.StepsTest.assertRefused;
+import static assent.steps.StepsTest.collectWarnings;
+import static org.junit.jupiter.api.Assertions.assertAll;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import assent.jta.AssentPropagation;
+import assent.jta.AssentPropagation.UnseenWritePolicy;
+import assent.steps.Shop.Code;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.logging.Level;
+import java.util.logging.Logger;
+import java.util.stream.Stream;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.MethodSource;
+import org.springframework.dao.DataAccessException;
+import org.springframework.jdbc.core.JdbcTemplate;
+
+/** The tables that requests and steps write, in a database of MariaDB or MySQL that has nothing but tables at first. */
+class WrittenTablesTest {
+    private static final String DEBIT = "update purse set n = n - 1";
+    private static final String READ = "select n from shelf";
+
+    private Service s;
+    private JdbcTemplate admin;
+    private int aliases;
+
+    static Stream<String> listServers() {
+        String port = System.getenv("TEST_MYSQL_PORT");
+        return Stream.concat(Stream.of(System.getenv("TEST_MARIADB")),
+                Stream.ofNullable(port == null ? null : "jdbc:mysql://127.0.0.1:" + port + "/bank"));
+    }
+
+    @ParameterizedTest
+    @MethodSource("listServers")
+    void onlyTheWrittenTablesCount(String server) {
+        String login = Service.LOGIN + "&allowPublicKeyRetrieval=true";
+        String kind = server.split(":")[1];
+        Service.connect(server + login).batchUpdate("create database tenant_plain", "create database tenant_beside");
+        String database = server.replace("/bank", "/tenant_plain") + login;
+        admin = Service.connect(database);
+        Stream.of("purse", "shelf", "journal").forEach(table -> admin.batchUpdate(
+                "create table " + table + " (id int primary key, n int)", "insert into " + table + " values (1, 0)"));
+        Service.CLIENT.post("/resource/plain-" + kind, Map.of("kind", kind, "address", server.split("/")[2], "database",
+                "tenant_plain", "user", "assent", "passwordFile",
+                Service.CLIENT.get("/resource/bank-a").path("passwordFile").asText()));
+        Service.CLIENT.post("/resource/plain-" + kind + "/test", Map.of());
+        try (Service started = start(database, kind)) {
+            assertAll(this::checkTables, this::checkSnapshot, this::checkCompensation, this::checkDeletedRow,
+                    this::checkTruncate, this::checkObjects, this::checkNewTrigger);
+        }
+        try (Service started = start(database.replace("user=assent", "user=clerk"), kind)) {
+            assertRefused("the database plain-.*privileges TRIGGER and EXECUTE", () -> send(DEBIT, READ));
+        }
+    }
+
+    private Service start(String database, String kind) {
+        s = new Service(database, new int[] {Service.findFreePort()}, "assent.datasource-resource=plain-" + kind,
+                "assent.propagation.unseen-writes=refuse");
+        return s;
+    }
+
+    private void checkTables() {
+        send(DEBIT, READ, "update shelf set n = n + 1");
+        s.run(true, () -> {
+            s.jdbc().execute(DEBIT);
+            s.call(s, () -> s.jdbc().execute(READ));
+        });
+        for (String write : List.of("update purse p, shelf s set s.n = s.n + 1", "update `tenant_plain`.`shelf` set n = 7",
+                "delete s from purse p join shelf s on s.id = p.id", "/* it's new */ insert shelf values (2, 0)")) {
+            assertRefused("the table shelf of plain-", () -> send(write, "select n from tenant_plain.`shelf`"));
+        }
+        admin.execute("create table crate (n int)");
+        assertRefused("the table crate", () -> send("insert crate values (1)", "select n from crate"));
+        Code batch = () -> s.jdbc().batchUpdate(DEBIT, DEBIT);
+        assertRefused("the database plain-", () -> s.run(true, () -> {
+            s.call(s, batch);
+            s.call(s, () -> s.jdbc().execute("select n from purse"));
+        }));
+        assertRefused("the database plain-.*is unknown", () -> s.run(true, () -> {
+            s.call(s, () -> s.jdbc().execute("insert into journal values (2, 0)"));
+            s.call(s, batch);
+        }));
+    }
+
+    /** The request makes the library read the catalog, between the caller's write and its first read. */
+    private void checkSnapshot() {
+        s.run(true, () -> {
+            s.jdbc().execute("update purse as unheard_of set n = 0");
+            s.call(s, () -> { });
+            admin.update("update shelf set n = 42");
+            assertEquals(42, s.jdbc().queryForObject(READ, Integer.class));
+        });
+    }
+
+    private void checkObjects() {
+        admin.execute("create view tenant_beside.funds as select n from tenant_plain.purse");
+        assertRefused("the database plain-.*names the database tenant_beside",
+                () -> send(DEBIT, "select n from `tenant_beside`.funds"));
+        checkObject("view savings", " as select n from purse", "select n from savings");
+        checkObject("function count_savings", "() returns int reads sql data return (select n from purse)",
+                "select count_savings()");
+        checkObject("trigger fill", " after update on purse for each row update shelf set n = 1", null);
+        checkObject("table pouch", " (id int, foreign key (id) references purse (id) on update cascade)", null);
+        checkObject("table `odd-name`", " (id int)", null);
+        send("update purse as emptied set n = 0", READ);
+    }
+
+    private void checkObject(String object, String definition, String query) {
+        admin.execute("create " + object + definition);
+        try {
+            assertRefused("the database plain-.* one table, because it has .*" + object.split(" ")[1].replace("`", ""),
+                    () -> send(DEBIT, query != null ? query : composeNewQuery()));
+        } finally {
+            admin.execute("drop " + object);
+        }
+    }
+
+    /** A new word makes the library read the catalog at once. */
+    private String composeNewQuery() {
+        return READ + " as alias" + aliases++;
+    }
+
+    /** No statement names it, so the warning may follow the transaction. */
+    private void checkNewTrigger() throws Exception {
+        new AssentPropagation(s.jta, List.of(Service.KEY)).setUnseenWritePolicy(UnseenWritePolicy.WARN);
+        List<String> warnings = new CopyOnWriteArrayList<>();
+        Logger log = Logger.getLogger("assent.jta");
+        Level level = log.getLevel();
+        log.setLevel(Level.WARNING);
+        log.setFilter(entry -> !warnings.add(Arrays.toString(entry.getParameters())));
+        try {
+            admin.execute("create trigger refill after update on purse for each row update shelf set n = 2");
+            send(DEBIT, READ);
+            Service.await("the warning", () -> warnings.toString().contains("the database plain-"));
+        } finally {
+            log.setFilter(null);
+            log.setLevel(level);
+        }
+    }
+
+    private void checkCompensation() {
+        String take = "update shelf set n = n - 1";
+        Code audited = () -> run(take, "insert into journal values (3, 0)", "update journal set n = 1 where id = 3");
+        Code both = () -> run(take, DEBIT);
+        assertEquals(List.of(), rollBack(audited, () -> run(take)));
+        assertEquals(List.of(), rollBack(both, both));
+        assertEquals(List.of(), rollBack(both, () -> run("update shelf s, purse p set s.n = s.n + 1, p.n = p.n + 1")));
+        assertTrue(rollBack(both, () -> run(take)).toString().contains("does not write the table purse"));
+        assertEquals(List.of(), rollBack(both, () -> run(take)));
+    }
+
+    private List<String> rollBack(Code step, Code undo) {
+        return collectWarnings("assent.spring", "This may be",
+                () -> Service.awaitEnd(s.run(false, () -> s.stock.delegate(store(step), store(undo)))));
+    }
+
+    private void checkDeletedRow() {
+        int debit = store(() -> run(DEBIT));
+        List<String> warnings = collectWarnings("assent.spring", "This may be", () -> Service.awaitEnd(s.run(false, () -> {
+            s.stock.delegate(debit, debit);
+            admin.update("delete from assent_branch");
+        })));
+        assertEquals(List.of(true), warnings.stream().map(each -> each.contains("its guard row is gone")).toList());
+    }
+
+    private void checkTruncate() {
+        Throwable error = assertThrows(DataAccessException.class, () -> s.run(true, () -> run("truncate table journal")));
+        assertTrue(error.getCause().getSuppressed()[0].getMessage().contains("would commit"));
+    }
+
+    private void run(String... statements) {
+        Stream.of(statements).forEach(s.jdbc()::update);
+    }
+
+    private void send(String... statements) {
+        s.run(true, () -> Stream.of(statements).forEach(sql -> s.call(s, () -> s.jdbc().execute(sql))));
+    }
+}
