@@ -105,7 +105,9 @@ def compare_tables(declaration: Declaration, token: int, local: Local) -> None:
                 "has declined, found its work done or delegated it, raise an exception or say so in its `result`.  "
                 "A cascade may delete the rows of other transactions"
             )
-    for table in changed_tables[declaration].difference(tables) if tables and not local.has_hidden_write else ():
+    if is_disjoint or local.has_hidden_write:  # it may undo the step in another way
+        return
+    for table in changed_tables[declaration].difference(tables):
         if token & hash_table(table):
             warn_once(
                 f"the compensation of {declaration.name} leaves {table}, whose rows the step has changed: undo that "

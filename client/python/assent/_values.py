@@ -177,7 +177,7 @@ def count_keys(data: Any) -> int:
 
 
 def check_renamed(data: Any, value: Any) -> None:
-    """A model ignores a stored field that it no longer has.  Another release may also have dropped one and added one."""
+    """A model ignores a stored field that it lacks.  Another release may also have dropped one and added one."""
     defaulted = [
         f"{type(model).__name__}.{name}"
         for _, model in find_models(value)
