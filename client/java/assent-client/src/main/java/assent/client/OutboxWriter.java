@@ -110,7 +110,8 @@ public final class OutboxWriter {
                 WaitingMessages.add(parent, message.url, message.orderingKey);
             } else if (!message.isIndependent && WaitingMessages.isUndoing(message.url, message.orderingKey)) {
                 warnOnce("A compensation or cancel sends a message, but the rollback deletes that of its step, so a consumer "
-                        + "gets only the second. Give both the option independent, or send none in the compensation");
+                        + "gets only the second. If they describe changes, give both the option independent, or send "
+                        + "none in the compensation. If they describe the current state, give that option to the second");
             }
             lastConnection = connection;
             ordered |= key != null;
