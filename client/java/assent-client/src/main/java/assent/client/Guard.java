@@ -183,7 +183,7 @@ public final class Guard {
 
     /**
      * Writes the guard rows in the caller's open transaction, for code that manages transactions itself. Run
-     * the effect only on {@code RUN}, and commit on every verdict.
+     * the effect only on {@code RUN}. Commit on every verdict, but roll back if the effect fails or refuses.
      */
     public static Verdict enter(Connection connection, Call call) throws SQLException {
         if (connection.getAutoCommit()) {

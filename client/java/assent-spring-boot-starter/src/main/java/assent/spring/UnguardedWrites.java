@@ -134,6 +134,24 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         }
     }
 
+    private static final class OwnTransaction implements TransactionSynchronization {
+        /** Whether its writes are seen. */
+        private final boolean isSeen;
+        /** A consumer may well ignore a message. */
+        private final boolean isDelivery;
+        private boolean hasCommitted;
+
+        OwnTransaction(boolean isSeen, boolean isDelivery) {
+            this.isSeen = isSeen;
+            this.isDelivery = isDelivery;
+        }
+
+        @Override
+        public void afterCompletion(int status) {
+            hasCommitted = status == STATUS_COMMITTED;
+        }
+    }
+
     /** One run of a handler. As a rule, it only notes writes. */
     private final class Handler implements HandlerWatch, WriteRule, TransactionSynchronization {
         private final String name;
@@ -162,6 +180,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         /** Its effect runs on a connection that is watched, and has neither written apart nor sent a request. */
         private boolean isIdle;
         private int guardStatus = 200;
+        /** The latest transaction of the application in which a static method has permitted the work, or null. */
+        private OwnTransaction own;
 
         Handler(String route, String op) {
             this.hasRoute = route != null;
@@ -264,6 +284,9 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             if (!hasEntered && guardStatus == 200 && status / 100 == 2 && status != 202) {
                 checkMissingGuard();
             }
+            if (own != null && own.hasCommitted) {
+                checkOwnCommit(status, own.isSeen && !hasWritten);
+            }
             if (isAction() && SEEMING_REFUSALS.contains(status) && headers.apply("Assent-Attempt") != null) {
                 doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " responds with " + status
                         + ", so the coordinator repeats it, and its transaction waits. To refuse the call, respond with 409 or "
@@ -283,9 +306,31 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             return status;
         }
 
+        /** An error may well follow work that is complete. */
+        private void checkOwnCommit(int status, boolean isEmpty) {
+            if (status >= 400 && isEmpty || status == 409 && isAction()) {
+                doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " has committed its guard "
+                        + "row, but responds with " + status + ", so a repetition skips its work, and a rollback runs its "
+                        + "compensation. Roll that transaction back with an exception, or use Guard.handle");
+            } else if (isEmpty && isAction() && !own.isDelivery) {
+                doubts.warn(DoubtfulWork.EMPTY_ACTIONS, Refusal.NEVER, explainEmptyAction() + "an exception");
+            }
+        }
+
+        @Override
+        public boolean hasOnlyGuardRows() {
+            return own != null && own.isSeen && !hasWritten && TransactionSynchronizationManager.isSynchronizationActive()
+                    && TransactionSynchronizationManager.getSynchronizations().contains(own)
+                    && !(HAS_ENTITIES && ChangedSessions.hasChanges());
+        }
+
         void noteEntry(GuardEntry entry, boolean isSeen) {
             isIdle = isSeen && entry.runs();
             hasEntered = true;
+            if (entry.runs() && !entry.isEffect() && TransactionSynchronizationManager.isSynchronizationActive()) {
+                own = new OwnTransaction(isSeen, GuardEntry.isDelivery(entry.call()));
+                TransactionSynchronizationManager.registerSynchronization(own);
+            }
             if (GuardEntry.isDelivery(entry.call())) {
                 return;
             }
@@ -361,6 +406,11 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             return op.equals("action") || op.equals("try");
         }
 
+        private String explainEmptyAction() {
+            return "the " + op + " at " + name + " has changed no row, unless a function has, but counts as done, so a rollback "
+                    + "runs its compensation. Decline with ";
+        }
+
         private void checkChanges() {
             if (hasWritten) {
                 increments.report(doubts, DoubtfulWork.EMPTY_ACTIONS);
@@ -368,8 +418,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                 doubts.report(DoubtfulWork.EMPTY_ACTIONS, Refusal.IF_LISTED, "the " + op + " at " + name + " has changed no row, "
                         + "unless a function has, but counts as done. Throw to have it repeated");
             } else if (hasRun) {
-                doubts.report(DoubtfulWork.EMPTY_ACTIONS, refusal, "the " + op + " at " + name + " has changed no row, unless a "
-                        + "function has, but counts as done, so a rollback runs its compensation. Decline with Guard.Refusal");
+                doubts.report(DoubtfulWork.EMPTY_ACTIONS, refusal, explainEmptyAction() + "Guard.Refusal");
             } else if (isIdle && !op.equals("confirm")) {
                 doubts.warn(DoubtfulWork.EMPTY_ACTIONS, Refusal.NEVER, "the " + op + " at " + name + " has run no statement, but "
                         + "counts as done. Check how the effect tests call.op(), and load an entity within it, or its "

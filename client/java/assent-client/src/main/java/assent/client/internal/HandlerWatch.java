@@ -42,6 +42,11 @@ public interface HandlerWatch {
     default void leaveGuard() {
     }
 
+    /** Whether a static method of the guard has permitted work in the open transaction, and nothing has been written. */
+    default boolean hasOnlyGuardRows() {
+        return false;
+    }
+
     /** {@code Guard.handle} returns the status for a call with these headers, or throws if it is 500. */
     default void noteResult(UnaryOperator<String> headers, int status) {
         noteStatus(status);

@@ -134,5 +134,9 @@ public class PropagationConfiguration {
     @ConditionalOnClass(name = "org.springframework.web.servlet.DispatcherServlet")
     @Import({JoinedFlushInterceptor.class, ParticipantInterceptor.class, ParticipantAdvice.class, HandlerExceptions.class})
     static class Mvc {
+        @Bean
+        static TransactionalHandlers assentTransactionalHandlers() {
+            return new TransactionalHandlers();
+        }
     }
 }

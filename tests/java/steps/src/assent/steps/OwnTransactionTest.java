@@ -1,0 +1,166 @@
+package assent.steps;
+
+import static assent.steps.Service.MARIADB;
+import static assent.steps.Service.POSTGRESQL;
+import static assent.steps.Service.openAccount;
+import static assent.steps.Service.readBalance;
+import static assent.steps.StepsTest.collectWarnings;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import assent.client.Call;
+import assent.client.Guard;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
+import jakarta.persistence.LockModeType;
+import jakarta.servlet.http.HttpServletRequest;
+import jakarta.servlet.http.HttpServletResponse;
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpResponse;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.UUID;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.annotation.Bean;
+import org.springframework.http.ResponseEntity;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.security.config.annotation.web.builders.HttpSecurity;
+import org.springframework.security.web.SecurityFilterChain;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.support.TransactionTemplate;
+import org.springframework.web.bind.annotation.PostMapping;
+import org.springframework.web.bind.annotation.RestController;
+
+/** A handler enters the guard in a transaction of its own, and then returns a status instead of throwing. */
+class OwnTransactionTest {
+    private static final HttpClient HTTP = HttpClient.newHttpClient();
+    private static final String DECLINED = "has committed its guard row, but responds with";
+
+    /** The first call makes the change {@code write} and responds with {@code status}. The second one adds 10. */
+    private record Situation(String path, String write, int status, String nextOp, long balance, String warning) {
+    }
+
+    private static final List<Situation> SITUATIONS = List.of(
+            new Situation("returns", "none", 409, "compensate", 0, null),
+            new Situation("returns", "lock", 409, "compensate", 0, null),
+            new Situation("consumes", "none", 200, "action", 0, null),
+            new Situation("returns", "none", 503, "action", 10, null),
+            new Situation("returns", "none", 425, "action", 10, null),
+            new Situation("returns", "sql", 200, "action", 1, null),
+            new Situation("returns", "sql", 503, "action", 1, null),
+            new Situation("sets", "none", 409, "compensate", 0, null),
+            new Situation("consumes", "none", 503, "action", 10, null),
+            new Situation("inner", "sql", 200, "compensate", 11, null),
+            new Situation("inner", "none", 409, "compensate", 10, DECLINED),
+            new Situation("inner2", "none", 503, "action", 0, DECLINED),
+            new Situation("returns", "entity", 409, "compensate", 11, DECLINED),
+            new Situation("consumes", "removal", 409, "action", 0, DECLINED),
+            new Situation("sets", "sql", 409, "compensate", 11, DECLINED),
+            new Situation("returns", "none", 200, "compensate", 10, "has changed no row"));
+
+    @EnableAutoConfiguration
+    @RestController
+    static class Participant {
+        private final JdbcTemplate jdbc;
+        private final EntityManager entities;
+        private final TransactionTemplate template;
+
+        Participant(JdbcTemplate jdbc, EntityManagerFactory unit, PlatformTransactionManager manager) throws SQLException {
+            this.jdbc = jdbc;
+            this.entities = SharedEntityManagerCreator.createSharedEntityManager(unit);
+            this.template = new TransactionTemplate(manager);
+            Guard.unsigned(jdbc.getDataSource()).createTable();
+        }
+
+        @Bean
+        static SecurityFilterChain permitAll(HttpSecurity http) throws Exception {
+            return http.csrf(csrf -> csrf.disable()).build();
+        }
+
+        @PostMapping({"/returns", "/consumes"})
+        @Transactional
+        public ResponseEntity<String> returnStatus(HttpServletRequest request) {
+            return ResponseEntity.status(work(request)).body("text");
+        }
+
+        @PostMapping("/sets")
+        @Transactional
+        public void setStatus(HttpServletRequest request, HttpServletResponse response) {
+            response.setStatus(work(request));
+        }
+
+        @PostMapping({"/inner", "/inner2"})
+        public ResponseEntity<String> callInner(HttpServletRequest request) {
+            return ResponseEntity.status(template.execute(status -> work(request)).intValue()).body("text");
+        }
+
+        private int work(HttpServletRequest request) {
+            int id = Integer.parseInt(request.getParameter("id"));
+            Connection connection = DataSourceUtils.getConnection(jdbc.getDataSource());
+            try {
+                if (request.getRequestURI().equals("/consumes")
+                        ? !Guard.consumeMessage(connection, "own", name -> request.getHeader("Assent-Xid"))
+                        : Guard.enter(connection, Call.of(request::getHeader)) != Guard.Verdict.RUN) {
+                    return 200;
+                }
+            } catch (SQLException e) {
+                throw new IllegalStateException(e);
+            }
+            Shop.Account account = entities.find(Shop.Account.class, id);
+            switch (request.getParameter("write")) {
+                case "entity" -> account.balance++;
+                case "sql" -> jdbc.update("update account set balance = balance + 1 where id = ?", id);
+                case "lock" -> entities.lock(account, LockModeType.PESSIMISTIC_WRITE);
+                case "removal" -> entities.remove(
+                        entities.find(Shop.Account.class, Integer.valueOf(request.getParameter("other"))));
+                case "second" -> account.balance += 10;
+                default -> { }
+            }
+            return Integer.parseInt(request.getParameter("status"));
+        }
+    }
+
+    private static int post(String url, String xid, String op) throws Exception {
+        return HTTP.send(HttpRequest.newBuilder(URI.create(url)).POST(HttpRequest.BodyPublishers.noBody())
+                .headers("Assent-Xid", xid, "Assent-Branch", "01", "Assent-Op", op).build(),
+                HttpResponse.BodyHandlers.discarding()).statusCode();
+    }
+
+    @ParameterizedTest
+    @CsvSource({"false, false, false", "true, false, true", "false, true, all"})
+    void anErrorWithoutAWriteLeavesNoGuardRow(boolean jta, boolean mariadb, String strict) throws Exception {
+        int port = Service.findFreePort();
+        String database = mariadb ? MARIADB : POSTGRESQL;
+        openAccount(database); // creates the table
+        try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Participant.class)
+                .properties(jta ? new String[] {"assent.datasource-resource=bank-a"} : new String[0])
+                .properties("assent.nodes=" + Service.NODES, "server.port=" + port, "server.shutdown=immediate",
+                        "spring.datasource.url=" + database, "assent.strict=" + strict).run()) {
+            for (Situation one : SITUATIONS) {
+                int other = openAccount(database);
+                int id = openAccount(database);
+                String xid = UUID.randomUUID().toString();
+                String url = "http://127.0.0.1:" + port + "/" + one.path + "?id=" + id + "&other=" + other;
+                List<Integer> statuses = new ArrayList<>();
+                String warnings = String.valueOf(collectWarnings("assent.spring", "", () -> {
+                    statuses.add(post(url + "&write=" + one.write + "&status=" + one.status, xid, "action"));
+                    statuses.add(post(url + "&write=second&status=200", xid, one.nextOp));
+                }));
+                assertEquals(List.of(one.status, 200), statuses, one.toString());
+                assertEquals(one.balance, readBalance(database, id), one.toString());
+                assertTrue(one.warning == null ? warnings.length() <= 2 : warnings.contains(one.warning), one + warnings);
+            }
+        }
+    }
+}
