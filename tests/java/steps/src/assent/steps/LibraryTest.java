@@ -17,6 +17,7 @@ import assent.client.AssentException;
 import assent.client.Guard;
 import assent.client.Step;
 import assent.client.Tcc;
+import assent.client.TransactionState;
 import assent.jta.DoubtfulWork;
 import assent.spring.steps.SagaStep;
 import assent.steps.Shop.Code;
@@ -562,6 +563,28 @@ class LibraryTest extends LibraryFixture {
             assertEquals(commits ? List.of() : List.of(tcc.xid()), StepsTest.collectWarnings("assent.client", "The saga",
                     () -> s.run(commits, () -> tcc.commit(Duration.ZERO))));
         }
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"ignores", "reads", "rolls back", "closes", "cancels"})
+    void aCommitThatIgnoresTheRollbackOfItsSagaIsReported(String way) {
+        String xid = UUID.randomUUID().toString();
+        Code submit = () -> {
+            if (way.matches("closes|cancels")) {
+                try (Tcc tcc = CLIENT.beginTcc(xid, Duration.ofMinutes(5))) {
+                    tcc.branch("seat", "", "", null).get("Assent-Xid");
+                    if (way.equals("cancels")) {
+                        tcc.rollback(Duration.ZERO);
+                    }
+                }
+                return;
+            }
+            TransactionState state = CLIENT.saga(xid).option("timeoutMs", 100)
+                    .step(Step.of("fails", s.url + "/missing", null).compensate("")).submit(Duration.ofMinutes(1));
+            assertTrue(!way.equals("reads") || state.status().equals("ROLLED_BACK"));
+        };
+        assertEquals(way.matches("ignores|closes") ? List.of(xid) : List.of(), StepsTest.collectWarnings("assent.client",
+                "A transaction has committed", () -> s.run(!way.equals("rolls back"), submit)));
     }
 
     @Test

@@ -59,8 +59,9 @@ final class LocalTransaction {
 
     /** A saga, TCC or message with these fields has begun, and ignores the thread's transaction. Returns {@code state}. */
     static TransactionState watchEnclosing(Map<String, Object> fields, TransactionState state) {
-        if (HAS_SPRING && !fields.containsKey("parent") && !state.status().matches("ROLL(?:ING|ED)_BACK")) {
-            SpringTransaction.warnUnlessCommitted(state.xid());
+        if (HAS_SPRING && !fields.containsKey("parent")) {
+            SpringTransaction.compareOutcomes(state, state.status().matches("ROLL(?:ING|ED)_BACK"));
+            state.isRead = false;
         }
         return state;
     }

@@ -197,16 +197,21 @@ final class SpringTransaction {
         return method != null && method.trySetAccessible() ? ReflectionUtils.invokeMethod(method, target) : null;
     }
 
-    static void warnUnlessCommitted(String xid) {
+    /** Warns if the enclosing transaction ends otherwise than {@code state}, unless the application has seen a rollback. */
+    static void compareOutcomes(TransactionState state, boolean isRolledBack) {
         if (TransactionSynchronizationManager.isActualTransactionActive()
                 && TransactionSynchronizationManager.isSynchronizationActive()) {
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
                 public void afterCompletion(int outcome) {
-                    if (outcome == STATUS_ROLLED_BACK || outcome == STATUS_UNKNOWN && !WARNED_OF_SUBMISSION.getAndSet(true)) {
+                    if (isRolledBack && outcome == STATUS_COMMITTED && !state.isRead) {
+                        LOG.log(Level.WARNING, "A transaction has committed although its saga or TCC {0} has rolled back. Check "
+                                + "the status that submit() returns, and end a Tcc with commit() or rollback()", state.xid());
+                    } else if (!isRolledBack && (outcome == STATUS_ROLLED_BACK
+                            || outcome == STATUS_UNKNOWN && !WARNED_OF_SUBMISSION.getAndSet(true))) {
                         LOG.log(Level.WARNING, "The saga, TCC or message {0} stays although the transaction that submitted it "
                                 + "rolls back or may do so. Use declared steps or the outbox, or Propagation.NOT_SUPPORTED if "
-                                + "that is intended", xid);
+                                + "that is intended", state.xid());
                     }
                 }
             });

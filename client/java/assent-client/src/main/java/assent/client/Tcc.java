@@ -118,7 +118,10 @@ public final class Tcc implements AutoCloseable {
     @Override
     public void close() {
         if (!decided) {
-            rollback(Duration.ZERO);
+            TransactionState state = rollback(Duration.ZERO);
+            if (!tries.isEmpty()) { // otherwise it has only held locks
+                LocalTransaction.watchEnclosing(Map.of(), state);
+            }
         }
     }
 
