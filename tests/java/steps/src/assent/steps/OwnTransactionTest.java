@@ -24,6 +24,7 @@ import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.UUID;
+import java.util.concurrent.Callable;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
@@ -42,7 +43,7 @@ import org.springframework.transaction.support.TransactionTemplate;
 import org.springframework.web.bind.annotation.PostMapping;
 import org.springframework.web.bind.annotation.RestController;
 
-/** A handler enters the guard in a transaction of its own, and then returns a status instead of throwing. */
+/** A handler enters the guard, mostly in a transaction of its own, and then returns a status instead of throwing. */
 class OwnTransactionTest {
     private static final HttpClient HTTP = HttpClient.newHttpClient();
     private static final String DECLINED = "has committed its guard row, but responds with";
@@ -66,6 +67,13 @@ class OwnTransactionTest {
             new Situation("inner2", "none", 503, "action", 0, DECLINED),
             new Situation("returns", "entity", 409, "compensate", 11, DECLINED),
             new Situation("consumes", "removal", 409, "action", 0, DECLINED),
+            new Situation("handles", "sql", 409, "compensate", 11, DECLINED),
+            new Situation("handles", "sql", 200, "compensate", 11, null),
+            new Situation("saysFailure", "sql", 200, "compensate", 11, DECLINED),
+            new Situation("later", "sql", 409, "compensate", 11, DECLINED),
+            new Situation("later", "sql", 200, "action", 1, null),
+            new Situation("returns", "refusal", 409, "compensate", 0, null),
+            new Situation("handles", "refusal", 409, "compensate", 0, null),
             new Situation("sets", "sql", 409, "compensate", 11, DECLINED),
             new Situation("returns", "none", 200, "compensate", 10, "has changed no row"));
 
@@ -105,8 +113,21 @@ class OwnTransactionTest {
             return ResponseEntity.status(template.execute(status -> work(request)).intValue()).body("text");
         }
 
+        @PostMapping("/later")
+        public Callable<ResponseEntity<String>> callLater(HttpServletRequest request) {
+            return () -> callInner(request);
+        }
+
+        @PostMapping({"/handles", "/saysFailure"})
+        public ResponseEntity<String> handle(HttpServletRequest request) throws SQLException {
+            int[] own = {200};
+            int status = Guard.unsigned(jdbc.getDataSource())
+                    .handle("POST", "/", request::getHeader, null, (connection, call) -> own[0] = change(request));
+            boolean saysFailure = request.getRequestURI().equals("/saysFailure") && request.getParameter("write").equals("sql");
+            return ResponseEntity.status(Math.max(status, own[0])).body(saysFailure ? "FAILURE" : "text");
+        }
+
         private int work(HttpServletRequest request) {
-            int id = Integer.parseInt(request.getParameter("id"));
             Connection connection = DataSourceUtils.getConnection(jdbc.getDataSource());
             try {
                 if (request.getRequestURI().equals("/consumes")
@@ -117,6 +138,11 @@ class OwnTransactionTest {
             } catch (SQLException e) {
                 throw new IllegalStateException(e);
             }
+            return change(request);
+        }
+
+        private int change(HttpServletRequest request) {
+            int id = Integer.parseInt(request.getParameter("id"));
             Shop.Account account = entities.find(Shop.Account.class, id);
             switch (request.getParameter("write")) {
                 case "entity" -> account.balance++;
@@ -124,6 +150,7 @@ class OwnTransactionTest {
                 case "lock" -> entities.lock(account, LockModeType.PESSIMISTIC_WRITE);
                 case "removal" -> entities.remove(
                         entities.find(Shop.Account.class, Integer.valueOf(request.getParameter("other"))));
+                case "refusal" -> throw new Guard.Refusal("no funds");
                 case "second" -> account.balance += 10;
                 default -> { }
             }

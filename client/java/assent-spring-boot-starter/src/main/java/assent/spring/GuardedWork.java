@@ -5,6 +5,7 @@ import assent.client.internal.GuardBegin;
 import assent.client.internal.GuardEntry;
 import assent.client.internal.HandlerWatch;
 import assent.client.internal.OwnSql;
+import assent.client.internal.Slots;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.DoubtPolicy.Refusal;
@@ -34,6 +35,8 @@ final class GuardedWork {
     /** Returns the rule for a write that a listener makes outside the guard, given the reason. */
     private final Function<String, WriteRule> createRule;
     private final LostUpdates lostUpdates;
+    /** The actions and tries whose guard rows have committed, until their handlers respond, perhaps on another thread. */
+    private final Slots<Boolean> committedCalls = new Slots<>();
     private final ThreadLocal<ThreadState> threads = ThreadLocal.withInitial(ThreadState::new);
 
     /** {@code origin} has the frames from the outermost of its methods to the root. Other work may share any inner method. */
@@ -225,6 +228,9 @@ final class GuardedWork {
 
         /** It follows the application's callbacks, which are part of the first call's work. */
         private void checkCommit() {
+            if (ACTIONS.contains(call.op())) {
+                committedCalls.swap(call.xid(), call.branch(), true);
+            }
             if (!refusesEmptyEffects()) {
                 checkChanges();
             }
@@ -254,6 +260,11 @@ final class GuardedWork {
         this.doubts = doubts;
         this.createRule = createRule;
         this.lostUpdates = HAS_ENTITIES ? new LostUpdates(doubts, this::findUnlockedLoads) : null;
+    }
+
+    /** Whether the guard row of this action or try has committed. Only the first call returns true. */
+    boolean takeCommit(String xid, String branch) {
+        return xid != null && branch != null && committedCalls.swap(xid, branch, null) != null;
     }
 
     void noteBean(Object bean) {

@@ -284,8 +284,9 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             if (!hasEntered && guardStatus == 200 && status / 100 == 2 && status != 202) {
                 checkMissingGuard();
             }
-            if (own != null && own.hasCommitted) {
-                checkOwnCommit(status, own.isSeen && !hasWritten);
+            boolean hasOwnCommit = own != null && own.hasCommitted;
+            if (guardedWork.takeCommit(headers.apply("Assent-Xid"), headers.apply("Assent-Branch")) || hasOwnCommit) {
+                checkCommittedCall(status, hasOwnCommit && own.isSeen && !hasWritten);
             }
             if (isAction() && SEEMING_REFUSALS.contains(status) && headers.apply("Assent-Attempt") != null) {
                 doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " responds with " + status
@@ -307,13 +308,13 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         }
 
         /** An error may well follow work that is complete. */
-        private void checkOwnCommit(int status, boolean isEmpty) {
-            if (status >= 400 && isEmpty || status == 409 && isAction()) {
+        private void checkCommittedCall(int status, boolean isEmpty) {
+            if (status >= 400 && isEmpty || status == 409 && isAction() && guardStatus == 200) {
                 doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " has committed its guard "
                         + "row, but responds with " + status + ", so a repetition skips its work, and a rollback runs its "
-                        + "compensation. Roll that transaction back with an exception, or use Guard.handle");
+                        + "compensation. Decline within the guard's transaction, by throwing Guard.Refusal");
             } else if (isEmpty && isAction() && !own.isDelivery) {
-                doubts.warn(DoubtfulWork.EMPTY_ACTIONS, Refusal.NEVER, explainEmptyAction() + "an exception");
+                doubts.warn(DoubtfulWork.EMPTY_ACTIONS, Refusal.NEVER, explainEmptyAction());
             }
         }
 
@@ -408,7 +409,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
         private String explainEmptyAction() {
             return "the " + op + " at " + name + " has changed no row, unless a function has, but counts as done, so a rollback "
-                    + "runs its compensation. Decline with ";
+                    + "runs its compensation. Decline with Guard.Refusal";
         }
 
         private void checkChanges() {
@@ -418,7 +419,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                 doubts.report(DoubtfulWork.EMPTY_ACTIONS, Refusal.IF_LISTED, "the " + op + " at " + name + " has changed no row, "
                         + "unless a function has, but counts as done. Throw to have it repeated");
             } else if (hasRun) {
-                doubts.report(DoubtfulWork.EMPTY_ACTIONS, refusal, explainEmptyAction() + "Guard.Refusal");
+                doubts.report(DoubtfulWork.EMPTY_ACTIONS, refusal, explainEmptyAction());
             } else if (isIdle && !op.equals("confirm")) {
                 doubts.warn(DoubtfulWork.EMPTY_ACTIONS, Refusal.NEVER, "the " + op + " at " + name + " has run no statement, but "
                         + "counts as done. Check how the effect tests call.op(), and load an entity within it, or its "

@@ -2,8 +2,10 @@ package assent.spring.web;
 
 import assent.client.internal.HandlerWatch;
 import java.util.Map;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.springframework.core.MethodParameter;
+import org.springframework.http.HttpStatus;
 import org.springframework.http.MediaType;
 import org.springframework.http.converter.HttpMessageConverter;
 import org.springframework.http.server.ServerHttpRequest;
@@ -27,7 +29,11 @@ final class ParticipantAdvice implements ResponseBodyAdvice<Object> {
     public Object beforeBodyWrite(Object body, MethodParameter result, MediaType type,
             Class<? extends HttpMessageConverter<?>> converter, ServerHttpRequest request, ServerHttpResponse response) {
         boolean isKnown = body == null || body instanceof CharSequence || body instanceof Map || body instanceof Record;
-        if (isKnown && RESULT_WORD.matcher(String.valueOf(body)).find()) {
+        Matcher word = RESULT_WORD.matcher(isKnown ? String.valueOf(body) : "");
+        if (word.find()) {
+            if (word.group().endsWith("FAILURE")) {
+                HandlerWatch.CURRENT.get().checkStatus(HttpStatus.CONFLICT.value(), false, true);
+            }
             HandlerWatch.CURRENT.get().noteStatus(200); // the body agrees with the guard
         } else if (response instanceof ServletServerHttpResponse servlet) {
             ParticipantFilter.checkStatus(servlet.getServletResponse(), isKnown);

@@ -132,7 +132,8 @@ public class PropagationConfiguration {
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnWebApplication(type = ConditionalOnWebApplication.Type.SERVLET)
     @ConditionalOnClass(name = "org.springframework.web.servlet.DispatcherServlet")
-    @Import({JoinedFlushInterceptor.class, ParticipantInterceptor.class, ParticipantAdvice.class, HandlerExceptions.class})
+    @Import({JoinedFlushInterceptor.class, ParticipantInterceptor.class, ParticipantAdvice.class, HandlerExceptions.class,
+        UncaughtRefusals.class})
     static class Mvc {
         @Bean
         static TransactionalHandlers assentTransactionalHandlers() {
