@@ -190,11 +190,12 @@ class OutboxTest extends OutboxFixture {
     void anUpdateThatHibernateSkipsIsReported(String kind) throws Exception {
         int account = World.openAccount(POSTGRESQL);
         int other = World.openAccount(POSTGRESQL);
-        try (ConfigurableApplicationContext context = StarterTest.start(StarterTest.Bare.class, "assent.nodes=" + World.NODES,
-                "assent.outbox-unlocked=fail", "assent.datasources.bank-a.url=" + POSTGRESQL,
-                "assent.datasources.bank-a.username=assent", "assent.datasources.bank-a.password=" + World.PASSWORD)) {
-            boolean isJta = kind.equals("jta");
-            DataSource source = isJta ? context.getBean(DataSource.class) : World.plain(POSTGRESQL);
+        boolean isJta = kind.equals("jta");
+        try (ConfigurableApplicationContext context = StarterTest.start(
+                isJta ? StarterTest.Bare.class : OutboxDoubtsTest.OwnPool.class, "assent.nodes=" + World.NODES,
+                "assent.outbox-unlocked=fail", !isJta ? "assent.outbox-resource=bank-a"
+                        : "assent.datasources.bank-a.url=" + POSTGRESQL + "?user=assent&password=" + World.PASSWORD)) {
+            DataSource source = context.getBean(DataSource.class);
             EntityManagerFactory unit =
                     Transfers.createUnit(isJta ? f -> f.setJtaDataSource(source) : f -> f.setDataSource(source), Map.of());
             PlatformTransactionManager manager =
@@ -209,6 +210,16 @@ class OutboxTest extends OutboxFixture {
             });
             send.accept(() -> entities.find(Account.class, account).balance = 7);
             send.accept(() -> entities.find(Account.class, account, LockModeType.PESSIMISTIC_WRITE).balance = 7);
+            Consumer<Integer> compareAndSet = expected -> commit(manager, () -> {
+                entities.find(Account.class, account);
+                entities.createNativeQuery("update account set balance = 7 where id = " + account + " and balance = " + expected)
+                        .executeUpdate();
+                outbox.send(url, "account-" + account, 1);
+            });
+            compareAndSet.accept(7);
+            assertThrows(RuntimeException.class, () -> compareAndSet.accept(8));
+            commit(manager, () -> outbox.send(url, "account-" + account,
+                    entities.find(Account.class, account, Map.of("org.hibernate.readOnly", true)).balance));
             Throwable refusal = assertThrows(RuntimeException.class, () -> send.accept(() -> {
                 entities.find(Account.class, account).balance = 7;
                 entities.find(Account.class, other).balance++;
@@ -218,8 +229,8 @@ class OutboxTest extends OutboxFixture {
             send.accept(() -> entities.remove(entities.find(Account.class, account)));
             commit(manager, () -> new Outbox(CLIENT, "bank-a", source).send(url, "account-" + account,
                     entities.find(Account.class, other).balance)); // which only warns
-            World.await("they arrive", () -> received.size() >= 4);
-            assertEquals(List.of("1", "1", "1", "0"), received);
+            World.await("they arrive", () -> received.size() >= 6);
+            assertEquals(List.of("1", "1", "1", "7", "1", "0"), received);
         }
     }
 

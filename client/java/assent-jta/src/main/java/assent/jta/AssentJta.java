@@ -270,6 +270,11 @@ public final class AssentJta
         return requireTransaction().listTableWatches().stream().anyMatch(TableWatch::hasChangedRows);
     }
 
+    /** Not part of the API. Whether the thread has a transaction that has updated or deleted rows of this table. */
+    public boolean hasUpdated(String table) {
+        return isActive() && activeTransaction().listTableWatches().stream().anyMatch(each -> each.updatedTables.contains(table));
+    }
+
     /** Not part of the API. How many the application has run in the thread's transaction. */
     public long countStatements() {
         return requireTransaction().listTableWatches().stream().mapToLong(TableWatch::countStatements).sum();

@@ -5,6 +5,7 @@ import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.StatementWatch;
+import assent.jta.internal.UpdatedTables;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
@@ -66,6 +67,7 @@ final class TableWatch {
             + "and current_setting('transaction_read_only') = 'off'";
 
     final MissedIncrements increments = new MissedIncrements();
+    final UpdatedTables updatedTables = new UpdatedTables();
     private final AssentJta jta;
     private final UnseenWrites unseen;
     private final Session session;
@@ -179,6 +181,7 @@ final class TableWatch {
         firstQuery = hasQueried ? firstQuery : transaction.findBoundary();
         hasQueried |= isQuery;
         hasChangedRows |= changes;
+        updatedTables.noteResult(sql, result);
         writes += changes ? 1 : 0;
         hasTemporaryTable |= session.isMysql() && sql != null && TEMPORARY.matcher(sql).lookingAt();
         hasCountedRows |= changes && !isQuery;

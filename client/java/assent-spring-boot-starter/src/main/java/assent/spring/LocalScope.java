@@ -9,6 +9,7 @@ import assent.jta.internal.EscapeLog;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.ServerWrites.Execution;
+import assent.jta.internal.UpdatedTables;
 import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.sql.SQLException;
@@ -39,6 +40,7 @@ final class LocalScope implements TransactionSynchronization {
             + "(?:select|insert|update|delete|merge|replace|with|show|release|(savepoint|(rollback\\s+to)))\\b");
 
     final GuardSavepoints savepoints = new GuardSavepoints();
+    final UpdatedTables updatedTables = new UpdatedTables();
     private MissedIncrements increments = new MissedIncrements();
     private final Set<Connection> used = Collections.newSetFromMap(new IdentityHashMap<>(2));
     /** That of the first write, and whether it has rolled back since. */
@@ -90,7 +92,9 @@ final class LocalScope implements TransactionSynchronization {
             writer = writer == null && (OwnSql.find() == OwnSql.GUARD || Jdbc.seemsToWrite(sql, result)) ? connection : writer;
             if (OwnSql.find() == null) {
                 savepoints.noteResult(sql, result);
-                increments.noteResult(sql, Boolean.FALSE.equals(result) ? (Object) statement.getUpdateCount() : result);
+                Object count = Boolean.FALSE.equals(result) ? (Object) statement.getUpdateCount() : result;
+                increments.noteResult(sql, count);
+                updatedTables.noteResult(sql, count);
             }
             return result;
         } catch (SQLException e) {

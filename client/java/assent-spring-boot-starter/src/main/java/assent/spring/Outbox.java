@@ -118,7 +118,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         checkTransaction(jta);
         Hooks hooks = findHooks();
         String xid = jdbc.execute((ConnectionCallback<String>) proxy -> hooks.batch.sendWithKey(unwrap(proxy), key, step));
-        hooks.watchLocks(key);
+        hooks.watchLocks(key, jta);
         checkOrder(hooks, key);
         hooks.scheduleLastStep(jta);
         return xid;
@@ -250,9 +250,9 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
             suspended.get().values().remove(this);
         }
 
-        void watchLocks(Object key) {
+        void watchLocks(Object key, AssentJta jta) {
             if (key != null && unlocked != Unlocked.ALLOW && BootClasses.HAS_JPA && BootClasses.HAS_HIBERNATE) {
-                locks = locks != null ? locks : new OutboxLocks(unlocked);
+                locks = locks != null ? locks : new OutboxLocks(unlocked, jta);
                 locks.addKey(key);
             }
         }

@@ -1,5 +1,6 @@
 package assent.spring;
 
+import assent.jta.AssentJta;
 import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -19,6 +20,7 @@ import org.hibernate.engine.spi.PersistenceContext;
 import org.hibernate.engine.spi.SessionImplementor;
 import org.hibernate.engine.spi.Status;
 import org.springframework.transaction.IllegalTransactionStateException;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
  * Checks that a transaction which sends a message with a key has written or locked the entity that the key names, or any entity
@@ -32,6 +34,9 @@ final class OutboxLocks {
     private static final Set<String> WARNED = ConcurrentHashMap.newKeySet();
 
     private final Outbox.Unlocked choice;
+    private final AssentJta jta;
+    private final LocalScope scope = LocalScope.find();
+    private final String method = TransactionSynchronizationManager.getCurrentTransactionName();
     private final Set<PersistenceContext> contexts = Collections.newSetFromMap(new IdentityHashMap<>());
     /** An entity that is deleted or detached leaves its context, so entries are also collected at the first send. */
     private final Map<Object, EntityEntry> entries = new IdentityHashMap<>();
@@ -39,8 +44,10 @@ final class OutboxLocks {
     /** The keys, and their words, since a key such as {@code order-7} names an entity too. */
     private final Set<String> names = new HashSet<>();
 
-    OutboxLocks(Outbox.Unlocked choice) {
+    /** {@code jta} is null unless the outbox uses a pool of assent. */
+    OutboxLocks(Outbox.Unlocked choice, AssentJta jta) {
         this.choice = choice;
+        this.jta = jta;
     }
 
     void addKey(Object key) {
@@ -92,6 +99,18 @@ final class OutboxLocks {
                         value -> (value instanceof String || value instanceof UUID) && names.contains(value.toString()));
     }
 
+    /** Whether a statement has updated its table, and no entity explains that. It is then a query, such as a compare-and-set. */
+    private boolean isUpdatedByQuery(Object entity) {
+        String table = findTable(entries.get(entity));
+        return (scope.updatedTables.contains(table) || jta != null && jta.hasUpdated(table))
+                && entries.get(entity).getLockMode() != LockMode.WRITE
+                && entries.values().stream().filter(entry -> findTable(entry).equals(table)).limit(2).count() == 1;
+    }
+
+    private static String findTable(EntityEntry entry) {
+        return entry.getPersister().getQuerySpaces()[0].toString().replaceAll(".*\\.|[\"`]", "");
+    }
+
     /** Call it after the last flush. */
     void check() {
         readContexts();
@@ -100,13 +119,14 @@ final class OutboxLocks {
         if (candidates.stream().map(entries::get).anyMatch(this::isNamed)) {
             candidates.removeIf(entity -> !isNamed(entries.get(entity)));
         }
-        if (candidates.isEmpty() || candidates.stream().anyMatch(locked::contains)) {
+        if (candidates.isEmpty() || candidates.stream().anyMatch(locked::contains) || isUpdatedByQuery(candidates.get(0))) {
             return;
         }
         String entity = entries.get(candidates.get(0)).getEntityName();
-        String message = "The last message of a key may be out of date: its transaction has loaded a " + entity + " without a "
-                + "lock, and Hibernate has not written it in full, although another transaction may have changed it. Load it "
-                + "with PESSIMISTIC_WRITE or OPTIMISTIC_FORCE_INCREMENT, or set assent.outbox-unlocked=allow";
+        String message = "The last message of a key may be out of date: " + (method == null ? "its transaction" : method)
+                + " has loaded a " + entity + " without a lock, and Hibernate has not written it in full, although another "
+                + "transaction may have changed it. Load it with PESSIMISTIC_WRITE or OPTIMISTIC_FORCE_INCREMENT. If the message "
+                + "does not describe it, load it with the hint org.hibernate.readOnly, or set assent.outbox-unlocked=allow";
         if (choice == Outbox.Unlocked.FAIL) {
             throw new IllegalTransactionStateException(message);
         }
