@@ -507,6 +507,18 @@ public final class AssentPropagation {
                     + DoubtPolicy.KEEP_WRITE);
         }
 
+        /** Not part of the API. The request fails, and has written since its handler threw. */
+        public void reportWriteAfterException() {
+            jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, transaction.describeRequest() + " fails, so the "
+                    + "writes that follow its exception, such as those of an @ExceptionHandler, roll back too. "
+                    + DoubtPolicy.KEEP_WRITE);
+        }
+
+        /** Not part of the API. How many of the request's statements seem to have changed rows. */
+        public long countWrites() {
+            return transaction.listTableWatches().stream().mapToLong(TableWatch::countWrites).sum();
+        }
+
         /** Not part of the API. The request has followed a redirect, and reports success without any work. */
         public void reportIdleRedirect() {
             if (!safe) {

@@ -325,6 +325,8 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             }
             if (isOutermost && keeper == null && !status.isReadOnly() && !jta.getRollbackOnly() && jta.hasChangedRows()) {
                 JoinedSynchronizations.noteCommittedWrite();
+            } else if (isOutermost && !status.isReadOnly() && wasMarked) {
+                JoinedSynchronizations.noteUnflushedMethod();
             }
         } else if (BootClasses.HAS_HIBERNATE && status.isNewTransaction() && status.isReadOnly() && jta.isActive()
                 && !jta.getRollbackOnly() && (jta.hasEffects() || jta.getResource(WRITING_METHOD) != null)

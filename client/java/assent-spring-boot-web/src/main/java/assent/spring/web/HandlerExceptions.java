@@ -9,6 +9,9 @@ import org.springframework.web.servlet.ModelAndView;
 
 /** Records the exception of a joined request or a call before an {@code @ExceptionHandler} turns it into a response. */
 final class HandlerExceptions implements HandlerExceptionResolver, Ordered {
+    /** The attribute of any request whose handler has thrown. */
+    static final String THROWN = HandlerExceptions.class.getName();
+
     @Override
     public int getOrder() {
         return HIGHEST_PRECEDENCE;
@@ -17,6 +20,7 @@ final class HandlerExceptions implements HandlerExceptionResolver, Ordered {
     @Override
     public ModelAndView resolveException(HttpServletRequest request, HttpServletResponse response, Object handler,
             Exception error) {
+        request.setAttribute(THROWN, true);
         if (request.getAttribute(JoinedSynchronizations.ATTRIBUTE) instanceof JoinedSynchronizations synchronizations) {
             synchronizations.noteException(error);
         }

@@ -61,9 +61,10 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
         return true;
     }
 
-    /** The route is known only after the handler has been chosen. */
+    /** The route is known only after the handler has been chosen. One that has thrown may have committed nothing. */
     private void warnOfRoute(HttpServletRequest request) {
-        if (warnedRoutes.add(String.valueOf(request.getAttribute(PATTERN)))) {
+        if (request.getAttribute(HandlerExceptions.THROWN) == null
+                && warnedRoutes.add(String.valueOf(request.getAttribute(PATTERN)))) {
             LOG.log(Level.WARNING, "A request to {0} has no transaction, so its work commits by itself, even if its sender "
                     + "has one. List the paths that need a transaction in assent.propagation.required",
                     formatHeader(request.getRequestURI()));

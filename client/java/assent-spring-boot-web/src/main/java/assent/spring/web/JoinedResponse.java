@@ -96,7 +96,9 @@ final class JoinedResponse extends ContentCachingResponseWrapper {
     /** Call it after the handler. It votes if the work is to commit, and lets a client go on where that is safe. */
     void conclude(JoinedSynchronizations synchronizations) throws JoinException {
         int status = getStatus();
-        if (status / 100 == 4 && synchronizations.hasCommittedWrite()) {
+        if (!isSuccess(status) && synchronizations.hasWrittenAfterException()) {
+            joined.reportWriteAfterException();
+        } else if (status / 100 == 4 && synchronizations.hasCommittedWrite()) {
             joined.reportLostWrite();
         }
         if (status / 100 == 2 || status == SC_NOT_MODIFIED) {

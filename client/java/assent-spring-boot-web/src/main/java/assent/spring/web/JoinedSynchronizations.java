@@ -27,6 +27,9 @@ public final class JoinedSynchronizations implements AutoCloseable {
     private final Set<TransactionSynchronization> triggered = Collections.newSetFromMap(new IdentityHashMap<>());
     private final boolean isRequired;
     private Exception handlerException;
+    /** The count of writes when the handler threw, and whether a method has ended since then that can no longer flush. */
+    private long writesBeforeException;
+    private boolean hasUnflushedMethod;
     private Throwable failure;
     private boolean hasLeftHandler;
     private boolean hasCommittedWrite;
@@ -57,6 +60,13 @@ public final class JoinedSynchronizations implements AutoCloseable {
     public static void noteCommittedWrite() {
         if (TransactionSynchronizationManager.getResource(JoinedSynchronizations.class) instanceof JoinedSynchronizations own) {
             own.hasCommittedWrite = true;
+        }
+    }
+
+    /** An outermost method that may write has returned, but the transaction can only roll back, so JPA has written nothing. */
+    public static void noteUnflushedMethod() {
+        if (TransactionSynchronizationManager.getResource(JoinedSynchronizations.class) instanceof JoinedSynchronizations own) {
+            own.hasUnflushedMethod |= own.handlerException != null;
         }
     }
 
@@ -101,6 +111,11 @@ public final class JoinedSynchronizations implements AutoCloseable {
 
     void noteException(Exception error) {
         handlerException = error;
+        writesBeforeException = joined.countWrites();
+    }
+
+    boolean hasWrittenAfterException() {
+        return handlerException != null && (hasUnflushedMethod || joined.countWrites() > writesBeforeException);
     }
 
     void vote() throws JoinException {
