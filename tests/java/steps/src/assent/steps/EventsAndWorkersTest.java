@@ -96,6 +96,14 @@ class EventsAndWorkersTest {
     }
 
     @Test
+    void theRequestOfAWorkerIsNotSaidToChangeData() {
+        Runnable task = () -> s.run(true, () -> s.call(s, read));
+        assertTrue(collectWarnings("assent.jta", "This may be", () -> s.run(true,
+                () -> CompletableFuture.runAsync(task, work -> new Thread(work).start()).join()))
+                .toString().contains("sends a request that may change data"));
+    }
+
+    @Test
     void aStepThatAListenerCallsIsAnInnerStep() {
         Service.connect(POSTGRESQL).execute("create table waybill (n int)");
         int insert = store(() -> s.jdbc().update("insert into waybill values (1)"));

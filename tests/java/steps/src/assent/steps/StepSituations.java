@@ -191,7 +191,7 @@ final class StepSituations {
             fails("a task that hides the refusal", "changes data|has failed", "", (s, a, b) -> s.stock.runScripted(a, store(
                     () -> assertRefused("changes data", () -> runTask(s, () -> s.run(true,
                             () -> assertRefused("changes data", () -> s.jdbc().queryForList("select credit(?)", b)))))), 0)),
-            fails("a task that sends a request", "changes data|has failed", "",
+            fails("a task that sends a request", "changes? data|has failed", "",
                     (s, a, b) -> hideRefusedTask(s, a, () -> s.call(s, () -> s.stock.add(b, 5, Way.JDBC)))),
             fails("a task with steps of its own", "changes data|has failed", "",
                     (s, a, b) -> hideRefusedTask(s, a, () -> s.run(true, () -> s.stock.take(b, 1, Way.JDBC)))),
@@ -254,7 +254,7 @@ final class StepSituations {
     }
 
     private static void hideRefusedTask(Service service, int account, Code work) {
-        service.stock.runScripted(account, store(() -> assertRefused("changes data", () -> runTask(service, work))), 0);
+        service.stock.runScripted(account, store(() -> assertRefused("changes? data", () -> runTask(service, work))), 0);
     }
 
     static void runInSavepoint(Service service, Code work) throws Exception {

@@ -126,7 +126,7 @@ public final class AssentPropagation {
             jta.activeTransaction().completion.step().doubt().noteOutsideCall(origin);
         }
         try {
-            jta.framework().workerWrites().checkWrite();
+            jta.framework().workerWrites().checkRequest();
         } catch (SQLException e) {
             throw new AssentException("UNSUPPORTED", e.getMessage(), null);
         }
@@ -134,7 +134,7 @@ public final class AssentPropagation {
 
     /** Not part of the API. Such a request has been sent, and the service has not refused it for lack of a transaction. */
     public void noteSentOutsideCall() {
-        jta.framework().workerWrites().noteWrite();
+        jta.framework().workerWrites().noteRequest();
     }
 
     /** Not part of the API. Within a transaction, a client creates a request that should reach {@link #claimRequest}. */
@@ -176,8 +176,8 @@ public final class AssentPropagation {
         }
         try {
             if (!isSafe(method)) {
-                jta.framework().workerWrites().checkWrite();
-                jta.framework().workerWrites().noteWrite();
+                jta.framework().workerWrites().checkRequest();
+                jta.framework().workerWrites().noteRequest();
             }
             return new Call(transaction, new Children.Request(method, URI.create(uri.toASCIIString()),
                     body == null ? null : ByteBuffer.wrap(body.clone())));

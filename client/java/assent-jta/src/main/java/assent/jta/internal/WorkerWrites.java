@@ -29,6 +29,8 @@ public final class WorkerWrites {
         }
     };
     private static final System.Logger LOG = System.getLogger("assent.jta");
+    private static final String WRITE = "changes data";
+    private static final String REQUEST = "sends a request that may change data";
     private static final int WARNINGS_MAX = 100;
     private static final int REPETITIONS_MAX = 1000;
     private static final int FRAMES_MAX = 500;
@@ -76,12 +78,12 @@ public final class WorkerWrites {
 
         @Override
         public SQLException refuseWrite(SQLException cause) {
-            return WorkerWrites.this.refuseWrite();
+            return WorkerWrites.this.refuseWrite(WRITE);
         }
 
         @Override
         public void noteWrite() {
-            WorkerWrites.this.noteWrite();
+            WorkerWrites.this.noteWrite(WRITE);
         }
 
         @Override
@@ -143,6 +145,11 @@ public final class WorkerWrites {
         /** The name of its transactional method, or null. */
         default String findTransactionName() {
             return null;
+        }
+
+        /** Whether the application has declared writes that outlast a rollback. */
+        default boolean intendsSeparateWrites() {
+            return false;
         }
 
         /** Its call, or {@code otherwise} if it has none. */
@@ -211,10 +218,10 @@ public final class WorkerWrites {
         return origin == INDEPENDENT ? calls.findOwnRule() : new Rule(origin);
     }
 
-    /** The thread is about to change data. */
-    public void checkWrite() throws SQLException {
+    /** The thread is about to send a request that may change data. */
+    public void checkRequest() throws SQLException {
         if (refusesWrites(findWatchedOrigin())) {
-            throw refuseWrite();
+            throw refuseWrite(REQUEST);
         }
     }
 
@@ -223,29 +230,33 @@ public final class WorkerWrites {
                 && (!prefixes.isEmpty() || origin != null && origin.refusesWrites());
     }
 
-    /** The thread may have changed data. */
-    public void noteWrite() {
+    /** The thread has sent such a request. */
+    public void noteRequest() {
+        noteWrite(REQUEST);
+    }
+
+    private void noteWrite(String action) {
         Origin origin = findWatchedOrigin();
         if (origin == FILTER) {
-            report("filter", location -> LOG.log(Level.WARNING, "A request of another service changes data{0} outside its "
+            report("filter", location -> LOG.log(Level.WARNING, "A request of another service " + action + "{0} outside its "
                     + "caller''s transaction, so no rollback undoes that. Unless this is intended, write in the handler, or in a "
                     + "servlet filter with an order above Ordered.HIGHEST_PRECEDENCE + 10", location));
         } else if (origin != INDEPENDENT && isSuspect(origin)) {
-            log(Level.WARNING, "This may be a mistake");
-            if (origin != null) {
-                origin.noteWrite(explain(""));
+            log(Level.WARNING, "This may be a mistake", action);
+            if (origin != null && !calls.intendsSeparateWrites()) {
+                origin.noteWrite(explain(action) + ". With separate-writes in assent.intended, such a rollback is not HEURISTIC");
             }
         }
     }
 
     /** It is logged too, because an executor keeps the exception in a future that nobody may read. */
-    private SQLException refuseWrite() {
+    private SQLException refuseWrite(String action) {
         Origin origin = findOrigin();
         if (origin != null) {
-            origin.noteRefusal(explain(""));
+            origin.noteRefusal(explain(action));
         }
-        log(Level.ERROR, "A write is refused");
-        return new SQLException(explain(""), "25000");
+        log(Level.ERROR, "A write is refused", action);
+        return new SQLException(explain(action), "25000");
     }
 
     /** Work of an unknown origin is harmless as long as every call that could have handed it over has committed. */
@@ -275,8 +286,8 @@ public final class WorkerWrites {
                 ? INDEPENDENT : origin;
     }
 
-    private void log(Level level, String summary) {
-        report(level.name(), location -> LOG.log(level, summary + ": {0}{1}", explain(location),
+    private void log(Level level, String summary, String action) {
+        report(level.name(), location -> LOG.log(level, summary + ": {0}{1}", explain(action + location),
                 reported.size() < WARNINGS_MAX ? "" : ". Further locations are not reported"));
     }
 
@@ -294,8 +305,8 @@ public final class WorkerWrites {
         }
     }
 
-    private static String explain(String location) {
-        return "the worker thread '" + Thread.currentThread().getName() + "' changes data" + location + ", which no rollback of "
+    private static String explain(String action) {
+        return "the worker thread '" + Thread.currentThread().getName() + "' " + action + ", which no rollback of "
                 + "a call that has handed it the work could undo. Do a call's work on the call's own thread. If the work is "
                 + "independent, submit it outside the transaction to a TaskExecutor bean, or list the thread in "
                 + "assent.writing-threads, which refuses such writes of all others";
