@@ -24,6 +24,8 @@ import jakarta.persistence.Table;
 import jakarta.persistence.Version;
 import java.io.IOException;
 import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -31,6 +33,9 @@ import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.logging.Level;
+import java.util.logging.LogRecord;
+import java.util.logging.Logger;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterAll;
@@ -203,6 +208,28 @@ class SpringSemanticsTest {
             assertThrows(ArithmeticException.class, () -> payments.declineAsStep(store(() -> { })));
             payments.declineAsStep(0);
         }));
+    }
+
+    @Test
+    void aFlushThatFailsAtTheCommitIsOnlyThrown() {
+        int account = openAccount(POSTGRESQL);
+        Logger log = Logger.getLogger("Transaction"); // Geronimo's
+        List<LogRecord> entries = new ArrayList<>();
+        log.setLevel(Level.WARNING);
+        log.setFilter(entries::add);
+        try {
+            Shop.Account duplicate = new Shop.Account();
+            duplicate.id = account;
+            assertCause(SQLException.class, () -> s.run(true, () -> entities.persist(duplicate)));
+            assertCause(OptimisticLockingFailureException.class, () -> s.run(true, () -> {
+                s.stock.load(account).balance++;
+                Service.connect(POSTGRESQL).update("delete from account where id = ?", account);
+            }));
+        } finally {
+            log.setFilter(null);
+            log.setLevel(null);
+        }
+        assertEquals(List.of(), entries);
     }
 
     @Test

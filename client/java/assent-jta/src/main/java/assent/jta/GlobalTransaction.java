@@ -284,8 +284,13 @@ final class GlobalTransaction implements Transaction {
                     }
                 } catch (RuntimeException | Error e) { // Geronimo would let an Error pass, and leave the transaction open
                     RuntimeException failure = e instanceof RuntimeException own ? own : new IllegalStateException(e);
+                    boolean reachesCaller = failedFlush == null && firstFailure == null && isActive();
                     failedFlush = failedFlush == null ? failure : failedFlush;
-                    throw failure;
+                    if (!reachesCaller) {
+                        throw failure; // Geronimo logs it as a warning
+                    }
+                    AssentJta.LOG.log(Level.DEBUG, "A synchronization has failed before the commit", failure);
+                    delegate.setRollbackOnly(failure);
                 }
             }
 
@@ -312,11 +317,13 @@ final class GlobalTransaction implements Transaction {
         try (association) {
             delegate.commit();
         } catch (RollbackException e) {
-            if (incompleteRollback == null) { // Hibernate marks the transaction before it throws, which hides the cause
-                throw failedFlush != null && e.getCause() instanceof SetRollbackOnlyException
-                        ? (RollbackException) new RollbackException(e.getMessage()).initCause(failedFlush) : e;
+            // Hibernate marks the transaction before it throws, which hides the cause.
+            RollbackException rollback = failedFlush != null && e.getCause() instanceof SetRollbackOnlyException
+                    ? (RollbackException) new RollbackException(e.getMessage()).initCause(failedFlush) : e;
+            if (incompleteRollback == null) {
+                throw rollback;
             }
-            throw (HeuristicMixedException) new HeuristicMixedException(incompleteRollback.getMessage()).initCause(e);
+            throw (HeuristicMixedException) new HeuristicMixedException(incompleteRollback.getMessage()).initCause(rollback);
         } finally {
             restoreInterrupt(interrupted);
         }
