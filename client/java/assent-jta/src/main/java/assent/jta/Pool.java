@@ -53,6 +53,11 @@ final class Pool {
     private static final String REFUSED_IN_BRANCH = "a statement that would commit cannot run in a global transaction. The "
             + "server refuses DDL, TRUNCATE, LOCK TABLES, BEGIN, COMMIT and ROLLBACK, also those of a procedure, and any "
             + "statement after a deadlock. Use DELETE instead of TRUNCATE, and run DDL outside the transaction";
+    private static final String POSSIBLE_DEADLOCK = "the transaction holds locks in another database, so this may be a deadlock "
+            + "across databases, which no server detects. Let all transactions lock the databases in the same order";
+    private static final int MYSQL_LOCK_TIMEOUT = 1205;
+    /** PostgreSQL reports it after {@code lock_timeout}, and for {@code NOWAIT}. */
+    private static final String LOCK_NOT_AVAILABLE = "55P03";
     private static final String NO_PRIVILEGE = "42501";
     /** MariaDB and MySQL: no such table, no privilege on it. */
     private static final Set<Integer> NO_GUARD_TABLE = Set.of(1146, 1142);
@@ -246,7 +251,17 @@ final class Pool {
                         fail(e);
                     }
                 }
+                explainLockTimeout(e);
                 throw deadlock != null ? deadlock : e;
+            }
+        }
+
+        private void explainLockTimeout(SQLException error) {
+            boolean isTimeout = session.isMysql() ? error.getErrorCode() == MYSQL_LOCK_TIMEOUT
+                    : LOCK_NOT_AVAILABLE.equals(error.getSQLState());
+            if (isTimeout && transaction.listTableWatches().stream()
+                    .anyMatch(other -> other != tables && (other.hasLocked() || other.hasChangedRows()))) {
+                error.addSuppressed(new SQLException(POSSIBLE_DEADLOCK));
             }
         }
 
