@@ -19,6 +19,7 @@ import assent.test.World;
 import com.zaxxer.hikari.HikariDataSource;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
+import jakarta.transaction.Synchronization;
 import jakarta.transaction.Transaction;
 import jakarta.transaction.TransactionManager;
 import java.lang.reflect.Method;
@@ -55,6 +56,7 @@ import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.support.GenericApplicationContext;
 import org.springframework.core.NestedExceptionUtils;
+import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.core.PreparedStatementCallback;
 import org.springframework.jdbc.core.StatementCallback;
@@ -68,6 +70,7 @@ import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
 import org.springframework.test.util.ReflectionTestUtils;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.support.TransactionTemplate;
 import org.springframework.util.ReflectionUtils;
 
@@ -241,6 +244,61 @@ class EscapeTest {
             runAndFail(context, declared.isEmpty() ? () -> { } : () -> addDirectly(own));
         }
         assertEquals(declared.isEmpty() ? 0 : 1, World.balance(url, account));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"'', true", "separate-writes, false"})
+    void theIntendedWriteOfAWorkerDoesNotFlagARollback(String intended, boolean flags, CapturedOutput output) {
+        try (ConfigurableApplicationContext context = start(beans -> { }, "assent.datasources.bank-a.primary=true",
+                "assent.intended=" + intended)) {
+            DataSource source = context.getBean(DataSource.class);
+            runAndFail(context, () -> CompletableFuture.runAsync(() -> World.add(source, account, 1),
+                    task -> new Thread(task).start()).join());
+        }
+        assertEquals(flags, FLAG.matcher(output.getAll()).find());
+        assertEquals(flags, output.getAll().contains("separate-writes in assent.intended"));
+    }
+
+    @Test
+    void aFailureThatTheCallerGetsIsNotLogged(CapturedOutput output) {
+        try (ConfigurableApplicationContext context = start(beans -> { }, "logging.level.root=warn")) {
+            AssentJta jta = context.getBean(AssentJta.class);
+            for (boolean marks : List.of(false, true)) {
+                RuntimeException failure = new ArithmeticException();
+                assertEquals(failure, assertThrows(UnexpectedRollbackException.class, () -> run(context,
+                        () -> jta.registerInterposedSynchronization(new Synchronization() {
+                            @Override
+                            public void beforeCompletion() {
+                                if (marks) { // as Hibernate does
+                                    jta.setRollbackOnly();
+                                }
+                                throw failure;
+                            }
+
+                            @Override
+                            public void afterCompletion(int status) {
+                            }
+                        }))).getMostSpecificCause());
+            }
+        }
+        assertFalse(output.getAll().contains("Unexpected exception"));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"true", "false"})
+    void aLockTimeoutBesideAnotherDatabaseNamesThePossibleDeadlock(boolean holdsOther) throws SQLException {
+        try (ConfigurableApplicationContext context = start(beans -> { });
+                Connection rival = World.plain(MARIADB).getConnection()) {
+            rival.setAutoCommit(false);
+            World.add(new SingleConnectionDataSource(rival, true), account, 1);
+            Throwable error = assertThrows(DataAccessException.class, () -> run(context, () -> {
+                new JdbcTemplate(context.getBean("bank-a", DataSource.class))
+                        .queryForList("select * from account where id = ?" + (holdsOther ? " for update" : ""), account);
+                new JdbcTemplate(context.getBean("bank-b", DataSource.class))
+                        .update("set statement innodb_lock_wait_timeout = 1 for delete from account where id = " + account);
+            })).getMostSpecificCause();
+            assertEquals(holdsOther, List.of(error.getSuppressed()).toString().contains("deadlock across databases"));
+        }
     }
 
     @ParameterizedTest
