@@ -246,19 +246,6 @@ class EscapeTest {
         assertEquals(declared.isEmpty() ? 0 : 1, World.balance(url, account));
     }
 
-    @ParameterizedTest
-    @CsvSource({"'', true", "separate-writes, false"})
-    void theIntendedWriteOfAWorkerDoesNotFlagARollback(String intended, boolean flags, CapturedOutput output) {
-        try (ConfigurableApplicationContext context = start(beans -> { }, "assent.datasources.bank-a.primary=true",
-                "assent.intended=" + intended)) {
-            DataSource source = context.getBean(DataSource.class);
-            runAndFail(context, () -> CompletableFuture.runAsync(() -> World.add(source, account, 1),
-                    task -> new Thread(task).start()).join());
-        }
-        assertEquals(flags, FLAG.matcher(output.getAll()).find());
-        assertEquals(flags, output.getAll().contains("separate-writes in assent.intended"));
-    }
-
     @Test
     void aFailureThatTheCallerGetsIsNotLogged(CapturedOutput output) {
         try (ConfigurableApplicationContext context = start(beans -> { }, "logging.level.root=warn")) {

@@ -5,7 +5,6 @@ import assent.client.internal.CallThreads;
 import assent.client.internal.GuardScope;
 import assent.client.internal.OwnSql;
 import assent.jta.AssentJta;
-import assent.jta.DoubtfulWork;
 import assent.jta.internal.EscapeLog;
 import assent.jta.internal.Framework;
 import assent.jta.internal.Jdbc;
@@ -54,12 +53,6 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         @Override
         public String findTransactionName() {
             return TransactionSynchronizationManager.getCurrentTransactionName();
-        }
-
-        @Override
-        public boolean intendsSeparateWrites() {
-            return jta == null ? properties.intended().contains(DoubtfulWork.SEPARATE_WRITES)
-                    : jta.doubtPolicy().intends(DoubtfulWork.SEPARATE_WRITES);
         }
 
         @Override

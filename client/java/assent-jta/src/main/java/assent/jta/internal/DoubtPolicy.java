@@ -35,10 +35,6 @@ public final class DoubtPolicy {
         refusesAll = all;
     }
 
-    public boolean intends(DoubtfulWork kind) {
-        return intended.contains(kind);
-    }
-
     public boolean refuses(DoubtfulWork kind, Refusal refusal) {
         return refusal != Refusal.NEVER && !intended.contains(kind)
                 && (refused.contains(kind) || refusesAll && refusal == Refusal.BY_ALL);

@@ -147,11 +147,6 @@ public final class WorkerWrites {
             return null;
         }
 
-        /** Whether the application has declared writes that outlast a rollback. */
-        default boolean intendsSeparateWrites() {
-            return false;
-        }
-
         /** Its call, or {@code otherwise} if it has none. */
         default Origin findCall(Origin otherwise) {
             return otherwise;
@@ -243,8 +238,8 @@ public final class WorkerWrites {
                     + "servlet filter with an order above Ordered.HIGHEST_PRECEDENCE + 10", location));
         } else if (origin != INDEPENDENT && isSuspect(origin)) {
             log(Level.WARNING, "This may be a mistake", action);
-            if (origin != null && !calls.intendsSeparateWrites()) {
-                origin.noteWrite(explain(action) + ". With separate-writes in assent.intended, such a rollback is not HEURISTIC");
+            if (origin != null) {
+                origin.noteWrite(explain(action));
             }
         }
     }
