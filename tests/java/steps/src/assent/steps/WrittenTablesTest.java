@@ -40,7 +40,7 @@ class WrittenTablesTest {
 
     @ParameterizedTest
     @MethodSource("listServers")
-    void onlyTheWrittenTablesCount(String server) {
+    void onlyTheWrittenTablesCount(String server) throws Exception {
         String login = Service.LOGIN + "&allowPublicKeyRetrieval=true";
         String kind = server.split(":")[1];
         Service.connect(server + login).batchUpdate("create database tenant_plain", "create database tenant_beside");
@@ -54,7 +54,10 @@ class WrittenTablesTest {
         Service.CLIENT.post("/resource/plain-" + kind + "/test", Map.of());
         try (Service started = start(database, kind)) {
             assertAll(this::checkTables, this::checkSnapshot, this::checkCompensation, this::checkDeletedRow,
-                    this::checkTruncate, this::checkObjects, this::checkNewTrigger);
+                    this::checkTruncate, this::checkObjects);
+        }
+        try (Service started = start(database, kind)) { // the first may have used up the warning of a new object
+            checkNewTrigger();
         }
         try (Service started = start(database.replace("user=assent", "user=clerk"), kind)) {
             assertRefused("the database plain-.*privileges TRIGGER and EXECUTE", () -> send(DEBIT, READ));
@@ -77,6 +80,8 @@ class WrittenTablesTest {
                 "delete s from purse p join shelf s on s.id = p.id", "/* it's new */ insert shelf values (2, 0)")) {
             assertRefused("the table shelf of plain-", () -> send(write, "select n from tenant_plain.`shelf`"));
         }
+        admin.execute("create table label (shelf int)");
+        send("insert into label (shelf) values (1)", "select n from shelf");
         admin.execute("create table crate (n int)");
         assertRefused("the table crate", () -> send("insert crate values (1)", "select n from crate"));
         Code batch = () -> s.jdbc().batchUpdate(DEBIT, DEBIT);
@@ -137,6 +142,8 @@ class WrittenTablesTest {
         log.setLevel(Level.WARNING);
         log.setFilter(entry -> !warnings.add(Arrays.toString(entry.getParameters())));
         try {
+            send(DEBIT, READ);
+            assertEquals(List.of(), warnings.stream().filter(each -> each.contains("the database plain-")).toList());
             admin.execute("create trigger refill after update on purse for each row update shelf set n = 2");
             send(DEBIT, READ);
             Service.await("the warning", () -> warnings.toString().contains("the database plain-"));

@@ -440,10 +440,14 @@ final class TableWatch {
         resource.catalog.recheck(null);
         Set<String> names = new HashSet<>();
         for (String sql : writeStatements) {
-            UnseenWrites.listWords(sql).stream().filter(resource.catalog::hasTable).forEach(names::add);
             Matcher target = Jdbc.TARGET.matcher(sql);
-            if (target.lookingAt()) { // it may be newer than the catalog
-                names.add(target.group(2));
+            String table = target.lookingAt() ? target.group(2) : null;
+            if (table != null) { // it may be newer than the catalog
+                names.add(table);
+            }
+            // A column of an insert may have the name of a table.
+            if (table == null || !resource.catalog.hasTable(table) || !isPlainInsert(sql) || sql.indexOf(';') >= 0) {
+                UnseenWrites.listWords(sql).stream().filter(resource.catalog::hasTable).forEach(names::add);
             }
         }
         names.add(names.isEmpty() ? UnseenWrites.ANY : UnseenWrites.SOME);
