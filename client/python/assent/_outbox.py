@@ -98,8 +98,8 @@ def check_undoing_message(xid: str, url: str, key: str | None) -> None:
     if hash((xid, url)) in recent or hash((xid, key)) in recent:
         warn_once(
             "a compensation or cancel sends a message, but the rollback deletes that of its step, so a consumer gets "
-            "only the second.  If they describe changes, send both with independent=True, or none in the compensation.  "
-            "If they describe the current state, send the second with independent=True"
+            "only the second.  If they describe changes, send both with independent=True, or none in the "
+            "compensation.  If they describe the current state, send the second with independent=True"
         )
 
 
