@@ -6,6 +6,8 @@ import concurrent.futures
 import contextlib
 import functools
 import secrets
+import subprocess
+import sys
 
 import django.db.transaction
 import django.http
@@ -500,3 +502,59 @@ def test_every_stack_discards_the_writes_of_a_repeated_call(request, stack):
 
     Stack.run(stack, server, test)
     assert server.run(f"select balance from account where id = '{account}'") == [(25,)]
+
+
+@pytest.mark.parametrize("path", ["/async", "/thread"])
+@pytest.mark.parametrize("has_middleware", [False, True])
+def test_the_response_of_fastapi_decides_without_incoming(assent_client, sqlite, path, has_middleware):
+    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
+    app, guard = fastapi.FastAPI(), assent.Guard(key=None)
+    sqlite.run("insert into account values ('a', 0)")
+
+    @app.post("/thread")
+    def respond(request: fastapi.Request, response: fastapi.Response, status: int):
+        with orm.Session(engine) as session, guard.enter(session, assent.Request("POST", "/", request.headers)):
+            session.get(Account, "a").balance += 1
+            response.status_code = status
+            return {}
+
+    @app.post("/async")
+    async def respond_async(request: fastapi.Request, status: int):
+        return fastapi.responses.JSONResponse(respond(request, fastapi.Response(), status), status)
+
+    if has_middleware:
+        app.add_middleware(assent.fastapi.JoinMiddleware, engines={"a": engine}, client=assent_client, key="k" * 32)
+    with serve_asgi(app) as url, httpx.Client(trust_env=False, timeout=90) as http:
+        for status, balance in (409, 0), (200, 1):
+            response = http.post(f"{url}{path}?status={status}", headers=make_request("action", str(status)).headers)
+            assert (response.status_code, sqlite.run("select balance from account")) == (status, [(balance,)])
+
+
+@pytest.mark.parametrize("framework, report", [("flask", "by `return` with the status 409"), ("fastapi", "with an error")])
+def test_a_refusal_after_a_commit_is_logged_without_importing_an_adapter(framework, report):
+    program = f"""if True:
+        import asyncio, sqlite3, assent, httpx, {framework}
+        guard, headers = assent.Guard(key=None), {make_request("action", "x").headers}
+        def view():
+            guard.create_table(connection := sqlite3.connect(":memory:"))
+            with guard.enter(connection, assent.Request("POST", "/", headers)):
+                return refusal
+        if "{framework}" == "flask":
+            app, refusal = flask.Flask("app"), ("", 409)
+            app.post("/")(view)
+            app.test_client().post("/", headers=headers)
+        else:
+            app, refusal = fastapi.FastAPI(), fastapi.Response(status_code=409)
+            app.post("/")(view)
+            asyncio.run(httpx.AsyncClient(transport=httpx.ASGITransport(app)).post("http://app/", headers=headers))"""
+    ended = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
+    assert ended.returncode == 0 and report in ended.stderr, ended.stderr
+
+
+def test_a_refusal_that_leaves_an_ordinary_view_names_the_decorator(caplog):
+    def view():
+        raise assent.Refused("no money")
+
+    (app := flask.Flask("ordinary")).post("/")(view)
+    assert app.test_client().post("/", headers=make_request("action", "x").headers).status_code == 500
+    assert "@participant" in caplog.text

@@ -24,6 +24,10 @@ OF_DELIVERY = (
     "a request has left a block of consume() by `return` with the status {}, but the block has committed, so a "
     "redelivery is skipped: raise an exception, or use guard.enter() in an HTTP service"
 )
+OF_CALL = (
+    "a request has left a guarded block by `return` with the status {}, but the block has committed, so its work "
+    "counts as done and may be compensated: raise assent.Refused in the block, or use the framework's adapter"
+)
 RAISED_SUCCESS = (
     "a redirect or another successful response is raised within a transaction(), which therefore rolls back: "
     "if the work should commit, raise it after the block"

@@ -11,14 +11,14 @@ from ._call import ID_BYTES_MAX, Call, Request, parse_call, read_headers, verify
 from ._call_sites import check_name, compare_request, early_loads, is_unfinished, note_entry
 from ._database import GUARD_TABLE, check_table_name
 from ._driver_writes import check_consumer, watch_consumer
-from ._error_responses import OF_DELIVERY, find_outcome
+from ._error_responses import OF_CALL, OF_DELIVERY, find_outcome
 from ._errors import Error, Refused
 from ._guarded_block import REFUSALS, GuardedBlock, record_contradiction, run_transaction
 from ._handler import current_handler, is_left_by_return
 from ._handler_scope import HandlerScope, get_handler_scope
 from ._local import Local, is_connector, open_local
 from ._rows import FIRST_STATES, TRIED
-from ._scope import Strict, check_strict, current, warn_once, warn_or_refuse
+from ._scope import Strict, check_strict, current, install_fastapi_hooks, warn_once, warn_or_refuse
 from ._single_use import make_context
 
 Headers = Mapping[str, object] | Iterable[tuple[str, object]] | None
@@ -125,6 +125,7 @@ class BaseGuard:
             raise ValueError("the list of keys is empty: pass key=None to accept unsigned calls")
         self._keys = [parse_key(one) for one in keys or ()]
         self._table = check_table_name(table)
+        install_fastapi_hooks()
 
 
 class AsyncGuard(BaseGuard):
@@ -172,6 +173,7 @@ class AsyncGuard(BaseGuard):
             of_call.note_block(self._strict == "all")
         await record_contradiction(connection, self._table, call)
         request._open_blocks.append(call)
+        outcome = find_outcome() if handler is None else None
         returning: GuardedBlock | None = None  # whose body has ended without an exception
         try:
             local = await open_local(connection)
@@ -206,6 +208,8 @@ class AsyncGuard(BaseGuard):
                     returning = block if verdict == "RUN" else None
             if verdict == "RUN":
                 request._response.first_blocks[self._table, source] = handler
+                if outcome is not None and is_left_by_return():
+                    outcome.note_commit(OF_CALL)
                 if source in uncommitted:  # the handler has seen it succeed, and may catch the error of its commit
                     uncommitted[source] = True
         except Error as error:

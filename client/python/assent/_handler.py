@@ -23,6 +23,7 @@ from typing import Any, Literal, NamedTuple
 
 from ._blocking import identify_caller, is_blocking, run
 from ._error_responses import read_status
+from ._errors import Refused
 from ._handler_scope import View, find_handler_scope, watch_call
 from ._scope import Block, current, enter_scope, log, warn_once
 
@@ -35,6 +36,10 @@ FINAL_OPS = "compensate", "cancel", "confirm"
 UNGUARDED = (
     "a handler reports success for the operation {!r} without having entered the guard, so that work counts as done: "
     "cache no response, respond with an error if it cannot be done yet, and leave it to the guard whether there is any"
+)
+UNDECLARED = (
+    "assent.Refused becomes the response only in a view with @participant, or in FastAPI with Incoming.  Elsewhere, "
+    "catch it and respond with its `status`: after 500, the coordinator repeats the call"
 )
 PARTIAL = (
     "a handler returns 425 or ONGOING from within its guarded block, which commits, so a repetition skips the rest: "
@@ -245,6 +250,11 @@ class Handler:
                     of_call.has_handler = True
                 with watch_call(of_call):
                     yield
+        except Refused as refusal:
+            if not self.is_declared and UNDECLARED not in getattr(refusal, "__notes__", ()):
+                with contextlib.suppress(AttributeError):  # the exception is frozen
+                    refusal.add_note(UNDECLARED)
+            raise
         finally:
             self._caller = None
             current_handler.reset(previous)

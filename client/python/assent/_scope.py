@@ -106,6 +106,10 @@ def install_early_hooks() -> None:
     with contextlib.suppress(ImportError):
         if hasattr(sys.modules.get("django.db.transaction"), "atomic"):
             install_hooks("._django_hooks")
+    install_fastapi_hooks()
+
+
+def install_fastapi_hooks() -> None:
     with contextlib.suppress(ImportError):
         if hasattr(sys.modules.get("fastapi"), "FastAPI"):
             install_hooks(".fastapi")

@@ -1,6 +1,7 @@
 """FastAPI handlers as participants, and as part of a calling service's transaction."""
 
 import contextlib
+import copy
 import functools
 import inspect
 from collections.abc import AsyncIterator, Callable
@@ -17,6 +18,7 @@ from ._asgi import read_request as _convert_request
 from ._early_effects import run_tasks
 from ._error_responses import check_returned_error
 from ._handler import FinalResponse, Handler, current_handler, wrap_view
+from ._handler_scope import get_handler_scope
 from ._methods import replace_method
 from ._propagation import REFUSAL_HEADER
 from ._scope import current
@@ -59,7 +61,18 @@ async def _check_result(serialize: Callable[..., Any], *args: Any, **options: An
     return await serialize(*args, **options)
 
 
+async def _run_with_handler(run: Callable[..., Any], *, dependant: Any, **options: Any) -> Any:
+    """A handler without `Incoming` also decides its commit."""
+    if get_handler_scope() is not None and current_handler.get() is None:
+        endpoint, template = dependant.call, options["values"].get(dependant.response_param_name)
+        handler = Handler(functools.partial(_describe_response, None, template), is_declared=False)
+        dependant = copy.copy(dependant)
+        dependant.call = functools.wraps(endpoint)(lambda **values: handler.call(lambda: endpoint(**values)))
+    return await run(dependant=dependant, **options)
+
+
 replace_call(fastapi.FastAPI, _check_response)
+replace_method(fastapi.routing, "run_endpoint_function", _run_with_handler)
 replace_method(fastapi.routing, "serialize_response", _check_result)
 replace_method(fastapi.BackgroundTasks, "__call__", run_tasks)  # which does not call Starlette's method
 
@@ -80,13 +93,13 @@ def _wrap_endpoint(route: Any) -> None:
         route.dependant.call = vars(route)[_WRAPPED] = wrap_view(endpoint, current_handler.get)
 
 
-def _describe_response(route: Any, template: fastapi.Response, result: Any) -> tuple[int, object]:
+def _describe_response(default: int | None, template: fastapi.Response | None, result: Any) -> tuple[int, object]:
     if isinstance(result, fastapi.Response):
         return result.status_code, getattr(result, "body", None)
     if not isinstance(result, dict | list | str | None):  # a model, whose field may have the word FAILURE
         with contextlib.suppress(Exception):  # FastAPI reports it
             result = fastapi.encoders.jsonable_encoder(result)
-    return template.status_code or route.status_code or 200, result
+    return (template and template.status_code) or default or 200, result
 
 
 async def _read_request(request: fastapi.Request, response: fastapi.Response) -> AsyncIterator[Request]:
@@ -101,7 +114,7 @@ async def _read_request(request: fastapi.Request, response: fastapi.Response) ->
     if (stack := scope.get("fastapi_function_astack")) is not None:
         stack.push(functools.partial(_check_committed, incoming))
     previous = current_handler.get()
-    current_handler.set(Handler(functools.partial(_describe_response, route, response)))
+    current_handler.set(Handler(functools.partial(_describe_response, route.status_code, response)))
     try:
         yield incoming
     except Refused as refusal:
