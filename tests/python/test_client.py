@@ -22,7 +22,9 @@ import pytest
 import servers
 import sqlalchemy
 from processes import free_ports, until
-from stacks import expect_report
+from sqlalchemy import orm
+from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+from stacks import Account, expect_report
 
 import assent
 from assent import Branch, Step
@@ -164,6 +166,53 @@ def test_a_payload_that_changes_within_message_on_commit_is_logged(assent_client
         with expect_report(report, "a payload has changed", caplog), service.connect() as db:
             with assent_client.message_on_commit(db, [Step(service.url, payload=(payload := [1]))], query_url=service.url):
                 payload[0] = later
+
+
+def test_steps_that_change_within_message_on_commit_are_logged(assent_client, service, caplog):
+    for kind, change, report in (list, len, ""), (iter, id, ""), (list, list.clear, "logged"), (
+            list, lambda steps: steps.append(Step(service.url)), "logged"):
+        with expect_report(report, "the list of steps has changed", caplog), service.connect() as db:
+            with assent_client.message_on_commit(db, steps := kind([Step(service.url)]), query_url=service.url):
+                change(steps)
+
+
+def test_the_truth_of_a_rolled_back_state_is_logged(assent_client, caplog):
+    for status, report in ("COMMITTED", ""), ("RUNNING", ""), ("ROLLING_BACK", "logged"), ("ROLLED_BACK", "logged"):
+        with expect_report(report, "State is true", caplog):
+            assert assent.State("x", status)
+
+
+@pytest.mark.parametrize("work, end, report", [
+    ("read", "rollback", ""), ("write", "commit", ""), ("add", "commit", ""), ("committed", "rollback", ""),
+    ("outside", "rollback", ""), ("write", "rollback", "logged"), ("write", "close", "logged"), ("add", "close", "logged"),
+    ("add", "rollback", "logged"), ("duplicate", "commit", "logged"), ("deferred", "commit", "logged")])
+def test_a_message_that_outlives_the_writes_of_a_session_is_logged(assent_client, postgresql, caplog, work, end, report):
+    engine, account = sqlalchemy.create_engine(postgresql.url, poolclass=sqlalchemy.NullPool), secrets.token_hex(8)
+    postgresql.run(f"insert into account values ('{account}', 0)")
+    with expect_report(report, "stays although", caplog), orm.Session(engine) as session:
+        if work in ("add", "duplicate"):
+            session.add(Account(id=account + "+" * (work == "add"), balance=0))
+        elif work == "deferred":
+            session.execute(sqlalchemy.text("create temporary table pair (n int unique initially deferred)"))
+            session.execute(sqlalchemy.text("insert into pair values (1), (1)"))
+        else:
+            session.get(Account, account).balance += work != "read"
+            session.commit() if work == "committed" else session.flush()
+        with assent.outside() if work == "outside" else contextlib.nullcontext():
+            assent_client.message([Step("")])
+        with contextlib.suppress(sqlalchemy.exc.IntegrityError):
+            getattr(session, end)()
+
+
+def test_a_message_that_outlives_the_writes_of_an_async_session_is_logged(assent_node, postgresql, caplog):
+    async def send():
+        engine = create_async_engine(postgresql.url, poolclass=sqlalchemy.NullPool)
+        async with assent.AsyncClient(assent_node.url, timeout=90) as client, AsyncSession(engine) as session:
+            await session.execute(sqlalchemy.text("insert into account values ('outlived', 0)"))
+            await client.message([Step("")])
+
+    with expect_report("logged", "stays although", caplog):
+        asyncio.run(send())
 
 
 @pytest.mark.parametrize("fails", [False, True])

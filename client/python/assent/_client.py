@@ -10,7 +10,7 @@ import secrets
 import ssl
 import time
 import weakref
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from typing import Any, Literal, NamedTuple, Self
 
 from ._blocking import BlockingContext, make_blocking, make_blocking_context, shield
@@ -37,6 +37,10 @@ CONTRADICTED = (
 CHANGED_PAYLOAD = (
     "a payload has changed within message_on_commit(), but the message has the one from the block's start: use the "
     "outbox for a payload that depends on the block's work"
+)
+CHANGED_STEPS = (
+    "the list of steps has changed within message_on_commit(), but the message has those from the block's start: use "
+    "the outbox for messages that depend on the block's work"
 )
 NO_URL = "a step has a payload but only empty URLs, so it succeeds without a call: check the settings of those URLs"
 NO_COMPENSATION = (
@@ -234,6 +238,7 @@ class AsyncClient(BaseClient):
             raise ValueError("query_url is empty: the message would be sent without a commit")
         if is_connector(connection):
             raise TypeError("message_on_commit() takes a connection, not a function that opens one")
+        given = steps if isinstance(steps, Collection) else None  # an iterator can be read only once
         transport, table, named = self._transport, check_table_name(guard_table), list_fields(steps := list(steps))
         local, prepared = await open_local(connection), [one._encode_payload() for one in steps]
         try:
@@ -262,6 +267,8 @@ class AsyncClient(BaseClient):
                 yield xid
                 if prepared != [one._encode_payload() for one in steps]:
                     warn_once(CHANGED_PAYLOAD)
+                if given is not None and list(given) != steps:
+                    warn_once(CHANGED_STEPS)
                 is_committing = True
             watch_submission()
         except (Exception, asyncio.CancelledError) as error:

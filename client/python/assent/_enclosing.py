@@ -10,7 +10,15 @@ from typing import NamedTuple
 from ._blocking import is_blocking
 from ._errors import Error
 from ._handler_scope import HandlerScope
-from ._scope import Block, StepScope, current, install_framework_hooks, install_hooks, warn_once
+from ._scope import (
+    Block,
+    StepScope,
+    current,
+    install_framework_hooks,
+    install_hooks,
+    install_sqlalchemy_hooks,
+    warn_once,
+)
 
 
 def check_inner_block(name: str) -> Callable[[], None]:
@@ -24,16 +32,20 @@ def check_inner_block(name: str) -> Callable[[], None]:
 def watch_submission() -> None:
     """A saga, TCC or message has been submitted, and does not share the outcome of the work around it."""
     message = (
-        "a saga, tcc() or message stays although the block or atomic() that submitted it rolls back, or may do so: "
-        "use steps or the outbox, pass parent=, or submit it in assent.outside()"
+        "a saga, tcc() or message stays although the block, atomic() or session that submitted it rolls back, or may "
+        "do so: use steps or the outbox, pass parent=, or submit it in assent.outside()"
     )
     if isinstance(scope := current.get(), Block):
         scope.final_checks[message] = lambda: warn_once(message) if scope.has_failed or scope.is_joined else None
     elif isinstance(scope, StepScope) and scope.runs_hooks:
         warn_once(message)
-    elif "django.db" in sys.modules and is_blocking.get() and not (scope and scope.is_deliberate):
+    elif not (scope and scope.is_deliberate):
         with contextlib.suppress(ImportError):  # sagas do not need a supported version
-            install_hooks("._django_hooks").watch_enclosing_atomics(message)
+            if "django.db" in sys.modules and is_blocking.get():
+                install_hooks("._django_hooks").watch_enclosing_atomics(message)
+        with contextlib.suppress(ImportError, RuntimeError):  # the second: another thread is changing a session
+            for hooks in install_sqlalchemy_hooks():
+                hooks.watch_enclosing_writers(message)
 
 
 class Enclosing(NamedTuple):

@@ -47,6 +47,8 @@ rollback_hooks: weakref.WeakKeyDictionary[object, list[Callable[[Connection], No
 writers: contextvars.ContextVar[tuple[tuple[weakref.ref[Any], int], ...]] = contextvars.ContextVar(
     "assent_writers", default=()
 )
+# The warnings that are due if one of these writers ends without a commit.
+rollback_warnings: weakref.WeakKeyDictionary[object, str] = weakref.WeakKeyDictionary()
 # The transactions and sessions that were open when this module was imported.  Nothing says which thread has them.
 unseen = weakref.WeakSet(
     found.session if isinstance(found, SessionTransaction) else found
@@ -66,9 +68,24 @@ def record_writer(writer: object) -> None:
         writers.set((*writers.get()[-WRITERS_MAX:], entry))
 
 
+def list_open_writers() -> list[object]:
+    found = (writer() for writer, caller in writers.get() if caller == hash(identify_caller()))
+    return list(filter(is_uncommitted, found))
+
+
+def watch_enclosing_writers(warning: str) -> None:
+    """The work that `warning` describes has committed by itself."""
+    rollback_warnings.update(dict.fromkeys(list_open_writers(), warning))
+
+
+def report_rollback(writer: object) -> None:
+    if writer is not None and (warning := rollback_warnings.pop(writer, "")):
+        warn_once(warning)
+
+
 def list_enclosing(own: object) -> Iterator[Enclosing]:
-    for writer, caller in writers.get():
-        if caller == hash(identify_caller()) and writer() is not own and is_uncommitted(writer()):
+    for writer in list_open_writers():
+        if writer is not own:
             yield Enclosing("a transaction of SQLAlchemy", "commit it first, or write in the block", True)
     while unseen and own is None:
         with contextlib.suppress(KeyError, RuntimeError):  # another thread is at work
@@ -227,6 +244,8 @@ def watch_connection(session: Session, transaction: SessionTransaction, connecti
 
 @event.listens_for(Session, "after_rollback")
 def note_session_rollback(session: Session) -> None:
+    if not session.in_nested_transaction():
+        report_rollback(session)
     if watch := find_watch(session.get_nested_transaction() or session.get_transaction()):
         watch.note_rollback(has_pending_changes(session))
 
@@ -240,6 +259,8 @@ def note_savepoint_commit(session: Session) -> None:
 @event.listens_for(Session, "after_transaction_end")
 def end_session_watch(session: Session, transaction: SessionTransaction) -> None:
     """Closing a savepoint, or ending the transaction around it, rolls it back without `after_rollback`."""
+    if transaction.parent is None:
+        rollback_warnings.pop(session, None)
     if transaction.nested and (outer := find_watch(session.get_transaction())):
         outer.change = None
     if watch := find_watch(transaction):
@@ -250,6 +271,7 @@ def end_session_watch(session: Session, transaction: SessionTransaction) -> None
 
 def close_session(close: Callable[[Session], None], session: Session) -> None:
     """No event precedes the loss of the pending changes."""
+    report_rollback(session)
     if (watch := find_watch(session.get_transaction())) is None or not watch.is_open:
         return close(session)
     watch.note_exception()
@@ -328,6 +350,8 @@ def record_failure(context: ExceptionContext) -> None:
     if (connection := context.connection) is not None and not connection.closed and not connection.invalidated:
         driver, engine = connection.connection.driver_connection, connection.engine
         check_other_connection(driver, engine.dialect.name, engine.url.database, context.statement, None)
+        if context.statement is None and context.execution_context is None:  # no rollback follows a failed commit
+            report_rollback(connection.get_transaction())
     if (scope := find_scope()) is not None and context.connection is not None:
         record_effect(scope, Effect("failed statement", "", context.connection, may_exist=is_insert(context.statement)))
 
@@ -339,6 +363,7 @@ def run_rollback_hooks(connection: Connection, transaction: object) -> None:
 
 @event.listens_for(Engine, "rollback")
 def note_rollback(connection: Connection) -> None:
+    report_rollback(connection.get_transaction())
     try:
         run_rollback_hooks(connection, connection.get_transaction())
     finally:

@@ -3,18 +3,25 @@
 import contextlib
 import dataclasses
 import itertools
+import sys
 import time
 from collections.abc import Collection, Mapping
 from typing import Any
 
 from ._blocking import sleep
 from ._call import Call
+from ._call_sites import is_application_code, is_own_frame
 from ._errors import Error
+from ._scope import warn_once
 from ._transport import Transport, quote
 
 # A node waits this long for the end of a transaction; after that the client polls.
 NODE_WAIT_SECONDS = 5.0
 POLL_SECONDS_MAX = 0.5
+TRUE_ROLLBACK = (
+    "a State is true even if its transaction has rolled back, as this one has: compare its `status` with "
+    '"COMMITTED", or test it with `is not None`'
+)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -27,6 +34,13 @@ class State:
     outcome: str = ""
     results: Mapping[str, Any] = dataclasses.field(default_factory=dict)
     _has_unfinished_nested = False  # not a field, because applications serialize those
+
+    def __bool__(self) -> bool:
+        """Always true, because `if state:` may be a test for None."""
+        caller = sys._getframe().f_back if self.status in ("ROLLING_BACK", "ROLLED_BACK") else None
+        if caller is not None and is_application_code(caller.f_code) and not is_own_frame(caller):
+            warn_once(TRUE_ROLLBACK)
+        return True
 
 
 def parse_state(data: Mapping[str, Any]) -> State:
