@@ -517,6 +517,49 @@ def test_a_cascade_that_is_newer_than_the_last_lookup(caller, service, monkeypat
         service.server.run("drop table line, basket")
 
 
+@pytest.fixture
+def check_after_write(caller, service, monkeypatch, caplog):
+    """Creates objects, each a kind, name and definition, and runs each query in the request after a write."""
+    def check(objects, queries, write="insert into own_sale values (1)"):
+        with contextlib.ExitStack() as stack:
+            for kind, name, definition in [("table", "own_sale", "(n int)"), ("table", "own_stock", "(n int)"), *objects]:
+                service.server.run(f"create {kind} {name} {definition}")
+                stack.callback(service.server.run, f"drop {kind} {name}")
+            for cache_name in "table_hashes", "is_indirect", "known_words", "views":
+                monkeypatch.setattr(_unseen_writes, cache_name, {})
+            for query, report in queries.items():
+                with expect_report(report, "do both in one request", caplog), caller.client.transaction(wait=90):
+                    for statement in write, query:
+                        run_locally(service, [statement])
+                        assert caller.http.post("/hook").status_code == 200
+
+    only_own = _unseen_writes.INDIRECT_OBJECTS.replace("limit", "and left(n, 4) = 'own_' limit")  # other tests leave some
+    monkeypatch.setattr(_unseen_writes, "INDIRECT_OBJECTS", only_own)
+    return check
+
+
+@for_services("fastapi-psycopg", "django-wsgi")
+def test_a_name_that_is_not_one_word(service, check_after_write):
+    quote = ('"{}"' if service.engine else "`{}`").format
+    for name in quote("Sale Totals"), quote("sale-totals"):
+        check_after_write([("view", name, "as select sum(n) s from own_sale")], {f"select s from {name}": "logged"})
+    name = quote("sale Lines")
+    check_after_write([("table", name, "(n int)")], {f"select n from {name}": "logged"}, f"insert into {name} values (1)")
+    check_after_write([("table", quote("größe"), "(n int)")], {"select n from own_stock": ""})
+
+
+@for_services("fastapi-psycopg", "django-wsgi")
+def test_a_statement_whose_tables_are_unknown(service, check_after_write):
+    if service.engine:
+        check_after_write([("materialized view", "sums", "as select sum(n) s from own_sale")], {
+            "refresh materialized view sums": "logged", "table own_sale": "logged", "select s from sums": "",
+            "/* a tracer */ set local work_mem = '8MB'; show work_mem;": "", "select n from public.own_stock": ""})
+    else:
+        check_after_write([("database", "reports", ""), ("view", "reports.sums", "as select sum(n) s from bank.own_sale")], {
+            "select s from reports.sums": "logged", "select sums.s from own_stock, `reports`.`sums`": "logged",
+            "select reports.n, @@session.sql_mode, 1.5 from bank.own_stock reports": "", "set @n = 1": ""})
+
+
 @for_services("fastapi-psycopg", "django-wsgi")
 def test_a_listener_that_runs_before_the_handler_is_logged(caller, service, caplog):
     def choose_tenant(*_, **__):

@@ -27,6 +27,11 @@ WRITE = re.compile(
 WORD = re.compile(r"[\w$]+")
 LOCKED_TABLE = re.compile(rf"\b(?:from|join)\s+{NAME}")
 WIDENING_WORDS = {"select", "from", "join", "using", "or", "xor", "not", "any", "some", "case", "skip"}
+# Without a query in it, a statement that begins with one of these reads no rows, or waits for their writers.
+ROWLESS_VERBS = {"set", "reset", "show", "describe", "desc", "use", "discard", "deallocate", "prepare", "unlock", "xa"}
+ROWLESS_VERBS |= {"begin", "start", "commit", "end", "rollback", "abort", "savepoint", "release", "fetch", "move"}
+ROWLESS_VERBS |= {"close", "notify", "listen", "unlisten", "create", "alter", "drop", "truncate", "analyze", "lock"}
+SYSTEM_QUALIFIERS = {"information_schema", "performance_schema", "session", "global", "local"}
 SEPARATORS = str.maketrans(dict.fromkeys('`".()', " ") | {"=": " = "})
 LOCKING_READ = re.compile(r"\bfor\s+(?:no\s+key\s+)?(?:update|share)\b|\block\s+in\s+share\b")
 INCREMENT = re.compile(r"""\b(\w+)[`"]?\s*=\s*\(*(?:[`"\w]+\.)?[`"]?\1\b""")
@@ -64,6 +69,18 @@ def read_locked_row(text: str) -> tuple[str, set[str]] | None:
         return None
     pairs = itertools.pairwise(condition.translate(SEPARATORS).split())
     return found[1], {one for one, sign in pairs if sign == "=" and one in words}
+
+
+def has_unknown_verb(text: str) -> bool:
+    """For statements in lower case, without values."""
+    return any((verb := WORD.search(part)) and verb[0] not in ROWLESS_VERBS for part in text.split(";"))
+
+
+def list_databases(text: str) -> set[str]:
+    """For MySQL, in the same form.  A table or alias before a dot also occurs without one."""
+    text = text.replace("`", "").replace('"', "")
+    words = {(found[0], text.startswith(".", found.end())) for found in WORD.finditer(text)}
+    return {word for word, _ in words if (word, False) not in words} - SYSTEM_QUALIFIERS
 
 
 def has_writing_clause(sql: object) -> bool:

@@ -31,6 +31,8 @@ from ._sql_text import (
     WORD,
     WRITE,
     calls_routine,
+    has_unknown_verb,
+    list_databases,
     read_locked_row,
     read_start,
     split_condition,
@@ -143,6 +145,10 @@ INDIRECT = (
     "a trigger, view or routine at {} may miss what another request or branch of the same transaction has written "
     "there: do both in one request, or both in steps"
 )
+UNKNOWN = (
+    "a statement{} has tables that assent cannot tell, and may miss what another request or branch of the same "
+    "transaction has written at {}: do both in one request, or both in steps"
+)
 OUTSIDE = (
     "{} is used beside a transaction that has written there, and does not show those writes yet: use it in the "
     "transaction, or before the writes.  If that is harmless, use assent.outside(independent=True)"
@@ -158,7 +164,7 @@ DEFERRED = (
 )
 DECLARATION = '.  If that is harmless, set unseen_writes or ASSENT_UNSEEN_WRITES to "allow"'
 
-# By resource: whether it has routines, triggers or cascades.
+# By resource: whether it has routines, triggers, cascades, or a table whose name is not one word.
 is_indirect: dict[str, bool] = {}
 # By resource: the checksums of its tables, since a caller may not say in which databases it has written.
 table_hashes: dict[str, set[str]] = {}
@@ -236,7 +242,9 @@ async def has_indirect_objects(local: "Local") -> bool:
     """It also renews the views."""
     await list_views(local, is_due=True)
     sql = INDIRECT_OBJECTS.format("current_schema()" if local.database.HAS_SETTINGS else "database()")
-    return bool(await read_catalog(local, sql, "assent"))
+    if await read_catalog(local, sql, "assent"):
+        return True
+    return not all(WORD.fullmatch(row[0]) for row in await read_catalog(local, TABLES, ""))
 
 
 async def list_views(local: "Local", is_due: bool = False) -> dict[str, set[str]]:
@@ -490,6 +498,8 @@ class TableUsage:
         text = (strip_values(sql) if is_exact else sql[:PREFIX_CHARACTERS]).lower().lstrip()
         self.has_notified |= "notify" in text and NOTIFY.search(strip_values(text)) is not None
         if not DATA_STATEMENT.search(text) and not text.startswith("lock "):
+            if tables._unseen and has_unknown_verb(text) and "assent_" not in text and find_scope() is not None:
+                self._report_unknown_tables()
             return
         named = () if text.startswith("select") and ";" not in text else WRITE.findall(text)
         written = {table for table in named if not table.startswith("assent_")}
@@ -525,6 +535,10 @@ class TableUsage:
             self._check(INSERT.sub(" ", text), target and target[1])
         if is_request and "lock" in text and UNLOCK.search(text):
             tables.report(UNLOCKED)
+
+    def _report_unknown_tables(self) -> None:
+        if self._tables.hides_write(self.names[0]):
+            self._tables.report(UNKNOWN.format(name_site(), self.names[0]), may_refuse=False)
 
     def _follow_locks(self, text: str, written: set[str]) -> None:
         tables, database = self._tables, self.names[-1]
@@ -584,6 +598,8 @@ class TableUsage:
             is_indirect.get(resource, hash_table(resource, ANY) in unseen) or self._may_miss_through_view(words)
         ):
             self._tables.report(INDIRECT.format(resource), may_refuse=False)
+        elif self.names[-1].startswith("mysql:") and list_databases(text) - {self.names[-1].lower().partition(":")[2]}:
+            self._report_unknown_tables()  # the views of another database are not looked up
         if "pg_try_advisory" in text and has_writes(unseen, resource):
             warn_once(TRIED_LOCK + DECLARATION)
         is_snapshot_read = self._has_snapshot and text.startswith(("select", "with")) and not LOCKING_READ.search(text)
