@@ -5,6 +5,7 @@ import contextlib
 import dataclasses
 import datetime
 import enum
+import gc
 import hashlib
 import json
 import os
@@ -174,6 +175,16 @@ def test_steps_that_change_within_message_on_commit_are_logged(assent_client, se
         with expect_report(report, "the list of steps has changed", caplog), service.connect() as db:
             with assent_client.message_on_commit(db, steps := kind([Step(service.url)]), query_url=service.url):
                 change(steps)
+
+
+@pytest.mark.parametrize("path, use, report", [
+    ("/refuse", id, "logged"), ("/refuse", lambda state: state.xid, "logged"), ("/refuse", lambda state: state.status, ""),
+    ("/refuse", repr, ""), ("/refuse", lambda state: json.dumps(vars(state)), ""), ("/refuse", pickle.dumps, ""), ("/", id, "")])
+def test_a_rollback_that_nobody_reads_is_logged(assent_client, service, caplog, path, use, report):
+    gc.collect()
+    with expect_report(report, "has not read the State", caplog):
+        use(assent_client.saga([Step(service.url + path)], wait=60))
+        gc.collect()
 
 
 def test_the_truth_of_a_rolled_back_state_is_logged(assent_client, caplog):

@@ -26,7 +26,7 @@ from ._local import is_connector, open_local
 from ._requests import begin_new, check_urls, report
 from ._scope import install_early_hooks, log, warn_once
 from ._single_use import SingleUse, make_context
-from ._state import State, await_end, fetch_state, limit_wait_ms, parse_state
+from ._state import ROLLBACKS, State, await_end, fetch_state, limit_wait_ms, parse_state, warn_unless_read
 from ._transaction import AsyncTransaction, Mode, Transaction
 from ._transport import Token, Trace, Transport, quote
 
@@ -166,8 +166,10 @@ class BaseClient:
         xid = xid if xid is not None else f"{time.time_ns() // 1000:014x}{secrets.token_hex(9)}"
         submitted = await self._transport.post(path, xid=xid, wait_ms=limit_wait_ms(wait), **fields)
         state = await await_end(self._transport, parse_state(submitted), deadline)
-        if not fields.get("parent") and state.status not in ("ROLLING_BACK", "ROLLED_BACK"):
+        if not fields.get("parent") and state.status not in ROLLBACKS:
             watch_submission()
+        elif not fields.get("parent") and wait:
+            warn_unless_read(state)
         return state
 
 

@@ -5,8 +5,9 @@ import dataclasses
 import itertools
 import sys
 import time
+import weakref
 from collections.abc import Collection, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ._blocking import sleep
 from ._call import Call
@@ -22,6 +23,11 @@ TRUE_ROLLBACK = (
     "a State is true even if its transaction has rolled back, as this one has: compare its `status` with "
     '"COMMITTED", or test it with `is not None`'
 )
+UNREAD_ROLLBACK = (
+    "a saga or tcc() has rolled back while the program waited for it, but the program has not read the State that "
+    "it returned: a rollback is not an exception, so check `status`"
+)
+ROLLBACKS = "ROLLING_BACK", "ROLLED_BACK"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -37,10 +43,30 @@ class State:
 
     def __bool__(self) -> bool:
         """Always true, because `if state:` may be a test for None."""
-        caller = sys._getframe().f_back if self.status in ("ROLLING_BACK", "ROLLED_BACK") else None
+        caller = sys._getframe().f_back if self.status in ROLLBACKS else None
         if caller is not None and is_application_code(caller.f_code) and not is_own_frame(caller):
             warn_once(TRUE_ROLLBACK)
         return True
+
+    if not TYPE_CHECKING:  # a type checker would accept any attribute
+
+        def __getattribute__(self, name: str) -> Any:
+            if name not in ("xid", "__class__") and (warning := unread.pop(id(self), None)):
+                warning.detach()
+            return object.__getattribute__(self, name)
+
+
+# By the id of a state, the warning that is due if the application drops it without reading it.
+unread: dict[int, "weakref.finalize[[int], State]"] = {}
+
+
+def warn_unless_read(state: State) -> None:
+    unread[id(state)] = weakref.finalize(state, report_unread, id(state))
+
+
+def report_unread(key: int) -> None:
+    del unread[key]
+    warn_once(UNREAD_ROLLBACK)
 
 
 def parse_state(data: Mapping[str, Any]) -> State:
