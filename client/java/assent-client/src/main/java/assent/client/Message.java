@@ -14,12 +14,13 @@ public final class Message {
 
     private final AssentClient client;
     private final String xid;
-    private final StepList steps = new StepList();
+    private final StepList steps;
     private final Map<String, Object> fields;
 
     Message(AssentClient client, String xid) {
         this.client = client;
         this.xid = xid;
+        this.steps = new StepList(xid);
         this.fields = Json.object("xid", xid, "steps", steps);
     }
 
@@ -36,6 +37,7 @@ public final class Message {
 
     /** Sends the message unconditionally and waits up to {@code wait} for its delivery. */
     public TransactionState submit(Duration wait) {
+        steps.markSubmitted();
         return LocalTransaction.watchEnclosing(fields, client.postAndWait("/transaction/message", fields, wait));
     }
 
@@ -48,6 +50,7 @@ public final class Message {
      *     otherwise than the local transaction
      */
     public void submitWith(Guard guard, String queryUrl, Guard.Effect work) throws SQLException {
+        steps.markSubmitted();
         if ((queryUrl == null || queryUrl.isEmpty()) && fields.get("resource") == null) {
             throw new IllegalArgumentException("queryUrl is empty, so the message would be sent even without a commit");
         }

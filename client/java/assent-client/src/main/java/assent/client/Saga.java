@@ -7,11 +7,12 @@ import java.util.Map;
 /** The plan of a saga. Nothing is sent before {@link #submit}. */
 public final class Saga {
     private final AssentClient client;
-    private final StepList steps = new StepList();
+    private final StepList steps;
     private final Map<String, Object> fields;
 
     Saga(AssentClient client, String xid) {
         this.client = client;
+        this.steps = new StepList(xid);
         this.fields = Json.object("xid", xid, "steps", steps);
     }
 
@@ -28,6 +29,7 @@ public final class Saga {
 
     /** Submits the saga and waits up to {@code wait} for its end. A rollback is a state, not an exception. */
     public TransactionState submit(Duration wait) {
+        steps.markSubmitted();
         int exposed = Boolean.TRUE.equals(fields.get("concurrent")) && steps.size() > 1 ? steps.size() : steps.size() - 1;
         if (!"retry".equals(fields.get("onFailure"))
                 && steps.stream().limit(Math.max(0, exposed)).anyMatch(step -> step.get("compensateUrl") == null)) {
