@@ -92,9 +92,10 @@ def test_a_refused_saga_is_compensated(assent_client, service):
     assert service.list_calls() == ["action 01", "compensate 01"]
 
 
-def test_waiting_ends_with_the_current_state(assent_client):
-    with servers.serve(lambda request: (425, b"")) as url:
-        state = assent_client.saga([Step(url)], wait=0.05)
+@pytest.mark.parametrize("wait, report", [(0, ""), (0.05, "logged")])
+def test_waiting_ends_with_the_current_state(assent_client, caplog, wait, report):
+    with servers.serve(lambda request: (425, b"")) as url, expect_report(report, "`wait` has ended before", caplog):
+        state = assent_client.saga([Step(url)], wait=wait)
         assert state.status == "RUNNING"
         assent_client.request("POST", "transaction/rollback", {"xid": state.xid})
 
@@ -184,6 +185,14 @@ def test_a_rollback_that_nobody_reads_is_logged(assent_client, service, caplog, 
     gc.collect()
     with expect_report(report, "has not read the State", caplog):
         use(assent_client.saga([Step(service.url + path)], wait=60))
+        gc.collect()
+
+
+def test_a_rollback_may_be_read_from_another_state(assent_client, service, caplog):
+    with expect_report("", "has not read the State", caplog):
+        state = assent_client.saga([Step(f"{service.url}/refuse")], wait=60)
+        assert assent_client.state(state.xid).status == "ROLLED_BACK"
+        del state
         gc.collect()
 
 

@@ -1,6 +1,7 @@
 """A call whose work and guard rows do not belong together is reported."""
 import contextlib
 import copy
+import dataclasses
 import enum
 import itertools
 import json
@@ -145,6 +146,31 @@ def test_a_status_that_only_seems_to_refuse(caplog, op, status, report):
     app.post("/")(assent.flask.participant(lambda request: ("", status)))
     with expect_report(report, "the coordinator repeats the call", caplog):
         assert app.test_client().post("/", headers={"Assent-Op": op, "Assent-Attempt": "0"}).status_code == status
+
+
+@pytest.mark.parametrize("op, is_explained", [("action", True), ("try", True), ("compensate", False)])
+def test_a_violated_constraint_says_that_it_does_not_refuse(connection, op, is_explained):
+    def insert(request):
+        with UNSIGNED.enter(connection, request):
+            connection.execute("insert into assent_branch (xid) values (null)")
+
+    app = flask.Flask(__name__)
+    app.testing = True
+    app.post("/")(assent.flask.participant(insert))
+    with pytest.raises(sqlite3.IntegrityError) as raised:
+        app.test_client().post("/", headers={**make_request(op, "order").headers, "Assent-Attempt": "0"})
+    assert ("raise assent.Refused" in str(getattr(raised.value, "__notes__", ""))) == is_explained
+
+
+@pytest.mark.parametrize("first, second, target, read, report", [
+    ("action", "compensate", "/", "xid", "logged"), ("try", "cancel", "/", "xid", "logged"), ("try", "confirm", "/", "xid", ""),
+    ("action", "compensate", "/", "op", ""), ("action", "compensate", "/undo", "xid", "")])
+def test_a_compensation_that_cannot_tell_itself_from_its_action(connection, caplog, first, second, target, read, report):
+    xid = secrets.token_hex(8)
+    with expect_report(report, "has not read `call.op`", caplog):
+        for op, path in (first, "/"), (second, target), (second, target):
+            with UNSIGNED.enter(connection, dataclasses.replace(make_request(op, xid), target=path)) as call:
+                assert getattr(call, read) in (xid, op)
 
 
 @pytest.mark.parametrize("way, report", [("message", "logged"), ("transaction", "logged"), ("xid", "")])

@@ -425,6 +425,7 @@ def test_an_atomic_that_has_written_around_a_transaction(run_test, stack, caplog
                 await layer.execute(sql.format(account))
                 with context(), blocks.client.transaction(strict=is_strict):
                     pass
+            assert ("begins inside an atomic" in caplog.text) == bool(report)  # a view may catch the refusal
         assert read_balance() == 2
 
     run_test(test)

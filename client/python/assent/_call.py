@@ -55,6 +55,16 @@ class Call:
         return _json.decode(self.body) if self.body else None
 
 
+def read_op(call: Call) -> object:
+    unread_ops.discard(id(call))
+    return vars(call)["op"]
+
+
+# The ids of the calls whose block is open, and must read `op`.
+unread_ops: set[int] = set()
+Call.op = property(read_op, lambda call, op: vars(call).update(op=op))  # type: ignore[assignment]
+
+
 def read_asgi_target(scope: Mapping[str, Any]) -> str:
     path = scope.get("raw_path") or urllib.parse.quote(scope["path"], safe=PATH_CHARACTERS).encode()
     query = scope["query_string"]

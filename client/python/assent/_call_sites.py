@@ -19,7 +19,7 @@ from collections.abc import Iterator, Sequence
 from types import CodeType, FrameType, FunctionType, MethodType, NoneType
 from typing import Any, NamedTuple, TypeVar
 
-from ._call import Call, make_scoped_key
+from ._call import Call, make_scoped_key, unread_ops
 from ._overwrites import RowKey
 from ._scope import Block, current, is_incidental, warn_once
 
@@ -58,6 +58,13 @@ OUTSIDE_WRITE = (
     "the consumer {} writes to {} before or after its guarded block, so a redelivery repeats that "
     "write: write in the block, or declare a deliberate write with assent.outside()"
 )
+
+
+SAME_WORK = (
+    "a {} has the path and body of its {}, and its block has not read `call.op`, so it may have repeated the work "
+    "instead of undoing it"
+)
+UNDONE_OPERATIONS = {"compensate": "action", "cancel": "try"}
 
 
 class Entry(NamedTuple):
@@ -212,6 +219,22 @@ def compare_request(call: Call, verdict: str, target: str) -> None:
         is_other = verdict == "DUPLICATE" and requests.get(key, digest) != digest
     if is_other:
         warn_once(OTHER_REQUEST.format(call.op))
+
+
+@contextlib.contextmanager
+def watch_operation(call: Call, target: str) -> Iterator[Call]:
+    """Surrounds the application's block.  One handler may serve two operations, but must then tell them apart."""
+    op = call.op
+    if call.first and (undone := UNDONE_OPERATIONS.get(op)):
+        with entries_lock:
+            if requests.get((make_scoped_key(call), call.branch, undone)) == hash((target, bytes(call.body))):
+                unread_ops.add(id(call))
+    try:
+        yield call
+        if id(call) in unread_ops:
+            warn_once(SAME_WORK.format(op, UNDONE_OPERATIONS[op]))
+    finally:
+        unread_ops.discard(id(call))
 
 
 def check_consumer_write(name: str) -> None:

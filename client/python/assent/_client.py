@@ -26,7 +26,7 @@ from ._local import is_connector, open_local
 from ._requests import begin_new, check_urls, report
 from ._scope import install_early_hooks, log, warn_once
 from ._single_use import SingleUse, make_context
-from ._state import ROLLBACKS, State, await_end, fetch_state, limit_wait_ms, parse_state, warn_unless_read
+from ._state import ROLLBACKS, State, await_end, fetch_state, limit_wait_ms, parse_state, watch_result
 from ._transaction import AsyncTransaction, Mode, Transaction
 from ._transport import Token, Trace, Transport, quote
 
@@ -168,8 +168,8 @@ class BaseClient:
         state = await await_end(self._transport, parse_state(submitted), deadline)
         if not fields.get("parent") and state.status not in ROLLBACKS:
             watch_submission()
-        elif not fields.get("parent") and wait:
-            warn_unless_read(state)
+        if not fields.get("parent") and wait:
+            watch_result(state)
         return state
 
 

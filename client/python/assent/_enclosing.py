@@ -69,9 +69,9 @@ def check_enclosing_transactions(is_strict: bool) -> None:
             f"a transaction() begins inside {name}, whose writes do not share its outcome: {remedy} and join that "
             "database, or begin the block in assent.outside()"
         )
+        warn_once(message)  # a handler of Error may take the refusal for a service's, and commit those writes
         if is_strict and is_certain:
             raise Error("CONFLICT", message)
-        warn_once(message)
 
 
 def check_sent_messages(hooks: str, own: object) -> None:

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 
 from ._blocking import make_blocking, make_blocking_context
 from ._call import ID_BYTES_MAX, Call, Request, parse_call, read_headers, verify_signature
-from ._call_sites import check_name, compare_request, early_loads, is_unfinished, note_entry
+from ._call_sites import check_name, compare_request, early_loads, is_unfinished, note_entry, watch_operation
 from ._database import GUARD_TABLE, check_table_name
 from ._driver_writes import check_consumer, watch_consumer
 from ._error_responses import OF_CALL, OF_DELIVERY, find_outcome
@@ -46,6 +46,11 @@ NO_TRY = (
 UNGUARDED_TRY = (
     "the guard skips a cancel, and a try of this service has written without the guard, so a rollback may leave that "
     "work: enter the guard in the try too"
+)
+VIOLATIONS = "IntegrityError", "IntegrityConstraintViolationError"  # the second is asyncpg's
+VIOLATED = (
+    "after 500, the coordinator repeats this call, and its transaction waits: to refuse the call, catch the violation "
+    "and raise assent.Refused"
 )
 FORMATTED_NAME = (
     "a consumer is stored as {0!r}, so it handles a message again that {1!r} has handled, as it would after a "
@@ -204,7 +209,9 @@ class AsyncGuard(BaseGuard):
                         warn_or_refuse(scope, SECOND_BLOCK, is_due=True)
                 if verdict not in REFUSALS:
                     opened = local.database.connection if is_connector(connection) else connection
-                    yield dataclasses.replace(call, first=verdict == "RUN", connection=opened)
+                    admitted = dataclasses.replace(call, first=verdict == "RUN", connection=opened)
+                    with watch_operation(admitted, request.target):
+                        yield admitted
                     returning = block if verdict == "RUN" else None
             if verdict == "RUN":
                 request._response.first_blocks[self._table, source] = handler
@@ -215,6 +222,10 @@ class AsyncGuard(BaseGuard):
         except Error as error:
             if handler is None or returning is None or not returning.defer_failure(error, handler):
                 raise
+        except Exception as error:
+            if of_call and of_call.may_refuse and any(base.__name__ in VIOLATIONS for base in type(error).__mro__):
+                error.add_note(VIOLATED)  # the handler may still turn it into a refusal
+            raise
         finally:
             request._open_blocks.pop()
         if verdict in REFUSALS:  # only after the commit: the rows may bar a later call

@@ -40,7 +40,8 @@ from ._transaction import BaseTransaction
 LOCK_TIMEOUTS = ("55P03", "57014", 1205)
 BLOCKED_LOOP = (
     "a synchronous session that waits for a lock in an async handler stops the entire service, and fails if another "
-    "request of the service holds the lock: declare the handler with def, or use an AsyncSession"
+    "request of the service holds the lock: use that session only in handlers and dependencies that are declared with "
+    "def, not in a middleware, or use an AsyncSession"
 )
 LEFT_OPEN = (
     "a session has uncommitted changes at the end of a joined request: commit or close it in the handler, or add "

@@ -27,6 +27,10 @@ UNREAD_ROLLBACK = (
     "a saga or tcc() has rolled back while the program waited for it, but the program has not read the State that "
     "it returned: a rollback is not an exception, so check `status`"
 )
+UNFINISHED = (
+    "`wait` has ended before its saga, tcc() or message, which goes on.  Take its status neither for a success nor for "
+    "a failure, and ask state(xid) later.  A program that does so can submit without `wait`, and wait in state()"
+)
 ROLLBACKS = "ROLLING_BACK", "ROLLED_BACK"
 
 
@@ -51,22 +55,28 @@ class State:
     if not TYPE_CHECKING:  # a type checker would accept any attribute
 
         def __getattribute__(self, name: str) -> Any:
-            if name not in ("xid", "__class__") and (warning := unread.pop(id(self), None)):
-                warning.detach()
+            if unread and name not in ("xid", "__class__"):
+                unread.discard(object.__getattribute__(self, "__dict__").get("xid"))
             return object.__getattribute__(self, name)
 
 
-# By the id of a state, the warning that is due if the application drops it without reading it.
-unread: dict[int, "weakref.finalize[[int], State]"] = {}
+# The transactions whose rollback has been returned to the application, which has not read it yet.
+unread: set[str] = set()
 
 
-def warn_unless_read(state: State) -> None:
-    unread[id(state)] = weakref.finalize(state, report_unread, id(state))
+def watch_result(state: State) -> None:
+    """The application has waited for the end of what it has submitted, and is about to get `state`."""
+    if state.status not in ("COMMITTED", "ROLLED_BACK", "STOPPED"):
+        warn_once(UNFINISHED)
+    elif state.status == "ROLLED_BACK":
+        unread.add(state.xid)
+        weakref.finalize(state, report_unread, state.xid)
 
 
-def report_unread(key: int) -> None:
-    del unread[key]
-    warn_once(UNREAD_ROLLBACK)
+def report_unread(xid: str) -> None:
+    if xid in unread:
+        unread.discard(xid)
+        warn_once(UNREAD_ROLLBACK)
 
 
 def parse_state(data: Mapping[str, Any]) -> State:
