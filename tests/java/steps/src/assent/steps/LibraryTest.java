@@ -567,9 +567,22 @@ class LibraryTest extends LibraryFixture {
 
     @ParameterizedTest
     @ValueSource(strings = {"ignores", "reads", "rolls back", "closes", "cancels"})
-    void aCommitThatIgnoresTheRollbackOfItsSagaIsReported(String way) {
+    void aCommitOrSuccessThatIgnoresTheRollbackOfItsSagaIsReported(String way) throws Exception {
         String xid = UUID.randomUUID().toString();
-        Code submit = () -> {
+        assertEquals(way.matches("ignores|closes") ? List.of(xid) : List.of(), StepsTest.collectWarnings("assent.client",
+                "A transaction has committed", () -> s.run(!way.equals("rolls back"), rollBackSaga(way, xid))));
+        int handler = store(() -> {
+            rollBackSaga(way, xid + "+").run();
+            ((ServletRequestAttributes) RequestContextHolder.getRequestAttributes()).getResponse()
+                    .setStatus(way.equals("rolls back") ? 409 : 200);
+        });
+        ListenerTest.forgetWarnings();
+        assertEquals(way.matches("ignores|closes") ? List.of(xid + "+") : List.of(), StepsTest.collectWarnings("assent.client",
+                "A request responds", () -> URI.create(s.url + "/alone/" + handler).toURL().openConnection().getHeaderFields()));
+    }
+
+    private static Code rollBackSaga(String way, String xid) {
+        return () -> {
             if (way.matches("closes|cancels")) {
                 try (Tcc tcc = CLIENT.beginTcc(xid, Duration.ofMinutes(5))) {
                     tcc.branch("seat", "", "", null).get("Assent-Xid");
@@ -583,8 +596,6 @@ class LibraryTest extends LibraryFixture {
                     .step(Step.of("fails", s.url + "/missing", null).compensate("")).submit(Duration.ofMinutes(1));
             assertTrue(!way.equals("reads") || state.status().equals("ROLLED_BACK"));
         };
-        assertEquals(way.matches("ignores|closes") ? List.of(xid) : List.of(), StepsTest.collectWarnings("assent.client",
-                "A transaction has committed", () -> s.run(!way.equals("rolls back"), submit)));
     }
 
     @Test

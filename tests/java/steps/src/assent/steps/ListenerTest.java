@@ -149,7 +149,7 @@ class ListenerTest {
                 });
     }
 
-    private static void forgetWarnings() throws ReflectiveOperationException {
+    static void forgetWarnings() throws ReflectiveOperationException {
         Field warned = Warnings.class.getDeclaredField("logged");
         warned.setAccessible(true);
         ((Set<?>) warned.get(Warnings.CLIENT)).clear();

@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.Warnings;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
 import java.io.InputStream;
@@ -174,6 +175,16 @@ public final class AssentClient {
             }
         }
         return state;
+    }
+
+    /** Submits a saga or message, which ignores the thread's transaction. */
+    TransactionState submit(String path, Map<String, Object> fields, Duration wait) {
+        TransactionState state = postAndWait(path, fields, wait);
+        if (wait.toMillis() > 0 && !state.hasEnded() && !fields.containsKey("parent")) {
+            Warnings.CLIENT.logOnce("The wait of submit() has ended before the saga or message {0}, which goes on. Take its "
+                    + "status neither for a success nor for a failure: check hasEnded(), and ask status(xid) later", state.xid());
+        }
+        return LocalTransaction.watchEnclosing(fields, state);
     }
 
     static String encode(String segment) {

@@ -16,6 +16,8 @@ public final class Call {
     private static final int ID_BYTES_MAX = 128;
     private static final int KEY_XID_BYTES_MAX = 110;
 
+    /** The guard resets it before an effect. */
+    boolean isOpRead;
     private final String namespace;
     private final String xid;
     private final String incarnation;
@@ -94,6 +96,7 @@ public final class Call {
 
     /** {@code try}, {@code confirm}, {@code cancel}, {@code action}, {@code compensate} or {@code query}. */
     public String op() {
+        isOpRead = true;
         return op;
     }
 

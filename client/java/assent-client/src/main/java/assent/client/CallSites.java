@@ -24,6 +24,7 @@ final class CallSites {
         "org.springframework.cglib.", "org.springframework.jdbc.", "org.springframework.transaction."};
     private static final String[] DISPATCHERS = {"assent.jta.", "assent.spring.", "jakarta.", "com.rabbitmq.", "io.grpc.",
         "org.apache.", "org.glassfish.", "org.junit.", "org.quartz.", "org.springframework."};
+    private static final Map<String, String> UNDONE_OPERATIONS = Map.of("compensate", "action", "cancel", "try");
     /** Every call passes here. With one lock, a thread that loses its core would stop all others. */
     private static final List<Map<List<String>, First>> FIRSTS =
             Stream.generate(() -> CallSites.<First>createBoundedMap(CALLS_MAX / STRIPES)).limit(STRIPES).toList();
@@ -31,7 +32,7 @@ final class CallSites {
     private static final Map<List<String>, Call> DELIVERIES = createBoundedMap(CALLS_MAX);
 
     /** A call has several sites if it has work in several databases. {@code id} is the very object that was passed. */
-    private record First(Set<String> sites, String id, int valuesHash) {
+    private record First(Set<String> sites, String id, int valuesHash, Class<?> effect) {
     }
 
     private CallSites() {
@@ -64,7 +65,7 @@ final class CallSites {
         String site = methods.get(0) + ":" + frames.get(0).getLineNumber() + (methods.size() > 1 ? " for " + methods.get(1) : "")
                 + (isDelivery && effect != null ? " with " + readFields(effect, values, true) : "");
         GuardEntry entry = new GuardEntry(call, verdict == Verdict.RUN, effect != null, methods,
-                compare(call, verdict, site, values.hashCode()));
+                compare(call, verdict, site, values.hashCode(), effect));
         if (!LocalTransaction.passToStarter(entry) && entry.mistake() != null) {
             Warnings.CLIENT.reportMistake(entry.mistake());
         }
@@ -88,6 +89,31 @@ final class CallSites {
                     + "delete no guard row of an unfinished transaction");
         }
         return verdict;
+    }
+
+    /** Call it after an effect. One handler may serve both operations, but must then tell them apart. */
+    static void checkUndoing(Call call, Object effect, int requestHash) {
+        String undone = call.isOpRead || requestHash == 0 ? null : UNDONE_OPERATIONS.get(call.op());
+        if (undone == null) {
+            return;
+        }
+        List<String> key = makeKey(call, undone);
+        First first;
+        synchronized (findStripe(key)) {
+            first = findStripe(key).get(key);
+        }
+        if (first != null && first.effect == effect.getClass() && first.valuesHash == List.of(requestHash).hashCode()) {
+            Warnings.CLIENT.reportMistake("a " + call.op() + " has the path, body and effect of its " + undone + ", and that "
+                    + "effect has not read call.op(), so it may have repeated the work instead of undoing it");
+        }
+    }
+
+    private static List<String> makeKey(Call call, String op) {
+        return List.of(call.namespace(), call.xid(), call.incarnation(), call.branch(), op);
+    }
+
+    private static Map<List<String>, First> findStripe(List<String> key) {
+        return FIRSTS.get(Math.floorMod(key.hashCode(), STRIPES));
     }
 
     /** From the innermost, up to the framework that has called them. */
@@ -148,21 +174,20 @@ final class CallSites {
     }
 
     /** Describes a repetition that seems to be other work, and otherwise returns null. */
-    private static String compare(Call call, Verdict verdict, String site, int valuesHash) {
-        List<String> key = List.of(call.namespace(), call.xid(), call.incarnation(), call.branch(), call.op());
-        Map<List<String>, First> firsts = FIRSTS.get(Math.floorMod(key.hashCode(), STRIPES));
-        synchronized (firsts) {
-            return compare(firsts, key, call, verdict, site, valuesHash);
+    private static String compare(Call call, Verdict verdict, String site, int valuesHash, Object effect) {
+        List<String> key = makeKey(call, call.op());
+        synchronized (findStripe(key)) {
+            return compare(key, call, verdict, site, valuesHash, effect == null ? null : effect.getClass());
         }
     }
 
-    private static String compare(Map<List<String>, First> firsts, List<String> key, Call call, Verdict verdict, String site,
-            int valuesHash) {
+    private static String compare(List<String> key, Call call, Verdict verdict, String site, int valuesHash, Class<?> effect) {
+        Map<List<String>, First> firsts = findStripe(key);
         First first = firsts.get(key);
         if (verdict == Verdict.RUN) {
             Set<String> sites = first == null ? new HashSet<>(2) : first.sites;
             sites.add(site);
-            firsts.put(key, new First(sites, call.xid(), valuesHash));
+            firsts.put(key, new First(sites, call.xid(), valuesHash, effect));
         }
         if (verdict != Verdict.DUPLICATE || first == null) {
             return null;

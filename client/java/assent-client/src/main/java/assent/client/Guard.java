@@ -22,6 +22,7 @@ import java.util.Set;
 import java.util.WeakHashMap;
 import java.util.function.UnaryOperator;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 
 /**
@@ -39,6 +40,9 @@ public final class Guard {
     private static final Pattern MESSAGE_ID = Pattern.compile("[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}");
     private static final Runnable NOTHING = () -> { };
     private static final int KEY_BYTES_MIN = 16;
+    private static final int CAUSES_MAX = 10;
+    /** Its SQLSTATE is HY000. */
+    private static final int MYSQL_CHECK_VIOLATION = 3819;
     private static final int QUERY_WAIT_SECONDS = 2;
     private static final Set<DataSource> CHECKED_SOURCES =
             Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
@@ -159,7 +163,22 @@ public final class Guard {
         } catch (Refusal e) {
             LOG.log(Level.DEBUG, "Refused branch {0} of {1}: {2}", call.branch(), call.xid(), e.getMessage());
             return 409;
+        } catch (SQLException | RuntimeException e) {
+            if (call.op().matches("action|try") && headers.apply("Assent-Attempt") != null) {
+                explainViolation(e);
+            }
+            throw e;
         }
+    }
+
+    /** The application may still turn it into a refusal. A server logs only the root cause of one that it does not catch. */
+    private static void explainViolation(Throwable error) {
+        Stream.iterate(error, Objects::nonNull, Throwable::getCause).limit(CAUSES_MAX)
+                .filter(cause -> cause instanceof SQLException sql
+                        && (String.valueOf(sql.getSQLState()).startsWith("23") || sql.getErrorCode() == MYSQL_CHECK_VIOLATION))
+                .reduce((outer, inner) -> inner)
+                .ifPresent(root -> root.addSuppressed(new Refusal("After 500, the coordinator repeats this call, and its "
+                        + "transaction waits. To refuse the call, catch the violation and throw Guard.Refusal")));
     }
 
     /** After a refusal during the commit, only the guard rows show whether any work has stayed. */
@@ -279,7 +298,9 @@ public final class Guard {
             Verdict verdict = CallSites.noteEntry(call, fenced ? rows.enter() : rows.enterUnfinished(), effect, requestHash);
             if (verdict == Verdict.RUN) {
                 try {
+                    call.isOpRead = false;
                     effect.apply(connection, call);
+                    CallSites.checkUndoing(call, effect, requestHash);
                 } catch (Refusal e) { // without a repetition or compensation, nothing else would notice an early commit
                     if (!fenced && call.op().equals("action")) {
                         rows.checkRollback(e, dataSource);

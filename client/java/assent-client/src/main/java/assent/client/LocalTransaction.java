@@ -2,6 +2,7 @@ package assent.client;
 
 import assent.client.internal.CallThreads;
 import assent.client.internal.GuardEntry;
+import assent.client.internal.RequestRollbacks;
 import assent.client.internal.RollbackWarnings;
 import assent.client.internal.Warnings;
 import java.sql.Connection;
@@ -60,7 +61,10 @@ final class LocalTransaction {
     /** A saga, TCC or message with these fields has begun, and ignores the thread's transaction. Returns {@code state}. */
     static TransactionState watchEnclosing(Map<String, Object> fields, TransactionState state) {
         if (HAS_SPRING && !fields.containsKey("parent")) {
-            SpringTransaction.compareOutcomes(state, state.status().matches("ROLL(?:ING|ED)_BACK"));
+            boolean isRolledBack = state.status().matches("ROLL(?:ING|ED)_BACK");
+            if (!SpringTransaction.compareOutcomes(state, isRolledBack) && isRolledBack) {
+                RequestRollbacks.noteRollback(state.xid(), () -> state.isRead);
+            }
             state.isRead = false;
         }
         return state;

@@ -38,7 +38,7 @@ public final class Message {
     /** Sends the message unconditionally and waits up to {@code wait} for its delivery. */
     public TransactionState submit(Duration wait) {
         steps.markSubmitted();
-        return LocalTransaction.watchEnclosing(fields, client.postAndWait("/transaction/message", fields, wait));
+        return client.submit("/transaction/message", fields, wait);
     }
 
     /**

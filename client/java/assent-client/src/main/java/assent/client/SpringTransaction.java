@@ -197,10 +197,14 @@ final class SpringTransaction {
         return method != null && method.trySetAccessible() ? ReflectionUtils.invokeMethod(method, target) : null;
     }
 
-    /** Warns if the enclosing transaction ends otherwise than {@code state}, unless the application has seen a rollback. */
-    static void compareOutcomes(TransactionState state, boolean isRolledBack) {
-        if (TransactionSynchronizationManager.isActualTransactionActive()
-                && TransactionSynchronizationManager.isSynchronizationActive()) {
+    /**
+     * Warns if the enclosing transaction ends otherwise than {@code state}, unless the application has seen a rollback.
+     * Returns whether there is such a transaction.
+     */
+    static boolean compareOutcomes(TransactionState state, boolean isRolledBack) {
+        boolean isEnclosed = TransactionSynchronizationManager.isActualTransactionActive()
+                && TransactionSynchronizationManager.isSynchronizationActive();
+        if (isEnclosed) {
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
                 public void afterCompletion(int outcome) {
@@ -216,6 +220,7 @@ final class SpringTransaction {
                 }
             });
         }
+        return isEnclosed;
     }
 
     private static void commit(PlatformTransactionManager manager, TransactionStatus status, DataSource source)
