@@ -195,6 +195,9 @@ static void up_may_be_repeated_and_brings_back_the_dead(void **state)
     assert_int_equal(pid_of(c, 0), first);
     assert_int_not_equal(pid_of(c, 1), second);
     assert_int_equal(local(c, T("up"), T("--nodes"), T("5")), 1);
+#define EIGHT(word) word, word, word, word, word, word, word, word
+    assert_int_equal(run(T("local"), T("up"), T("--dir"), c->dir, T("--"), EIGHT(EIGHT(T("-v")))), 2);
+    assert_non_null(strstr(complaint, "at most 32 arguments after --"));
 }
 
 static void down_ends_even_a_stubborn_node(void **state)

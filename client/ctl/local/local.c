@@ -357,7 +357,9 @@ static enum exit_code parse(struct local *l, const char *verb, int argc, char **
             l->tls_wanted = l->secure_wanted = true;
         } else if (strcmp(argv[0], "--leader") == 0) {
             l->leader = true;
-        } else if (strcmp(argv[0], "--") == 0 && argc - 1 <= EXTRA_ARGS_MAX) {
+        } else if (strcmp(argv[0], "--") == 0) {
+            if (argc - 1 > EXTRA_ARGS_MAX)
+                return usage_error("local %s takes at most %d arguments after --", verb, EXTRA_ARGS_MAX);
             l->extra = argv + 1;
             l->extra_n = argc - 1;
             return EXIT_DONE;
