@@ -100,6 +100,25 @@ def test_waiting_ends_with_the_current_state(assent_client, caplog, wait, report
         assent_client.request("POST", "transaction/rollback", {"xid": state.xid})
 
 
+def test_a_cancelled_submission_names_its_transaction(assent_node, assent_client, caplog):
+    async def submit(url):
+        async with assent.AsyncClient(assent_node.url, namespace=assent_client._transport.namespace) as client:
+            task = asyncio.create_task(client.saga([Step(url)], xid="cancelled", wait=90))
+            assert await asyncio.to_thread(is_called.wait, 90)
+            task.cancel()
+            await task
+
+    def respond(request):
+        is_called.set()
+        return 425, b""
+
+    is_called = threading.Event()
+    with servers.serve(respond) as url, pytest.raises(asyncio.CancelledError):
+        asyncio.run(submit(url))
+    assert "transaction cancelled may go on" in caplog.text and assent_client.state("cancelled").status == "RUNNING"
+    assent_client.request("POST", "transaction/rollback", {"xid": "cancelled"})
+
+
 def test_tcc_by_the_coordinator(assent_client, service):
     assert assent_client.tcc([Branch(*[service.url] * 3)], wait=60).status == "COMMITTED"
     branches = [Branch(*[service.url] * 3, branch="a"), Branch(f"{service.url}/refuse", service.url, service.url)]

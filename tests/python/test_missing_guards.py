@@ -35,6 +35,7 @@ import assent.flask
 import assent.httpx
 import assent.requests
 from assent import _call_sites, _guard
+from assent._handler_scope import HandlerScope
 
 
 @pytest.fixture
@@ -148,18 +149,61 @@ def test_a_status_that_only_seems_to_refuse(caplog, op, status, report):
         assert app.test_client().post("/", headers={"Assent-Op": op, "Assent-Attempt": "0"}).status_code == status
 
 
-@pytest.mark.parametrize("op, is_explained", [("action", True), ("try", True), ("compensate", False)])
-def test_a_violated_constraint_says_that_it_does_not_refuse(connection, op, is_explained):
-    def insert(request):
-        with UNSIGNED.enter(connection, request):
-            connection.execute("insert into assent_branch (xid) values (null)")
+@pytest.mark.parametrize("server, op, sql, is_explained", [
+    ("sqlite", "action", "insert into assent_branch (xid) values (null)", True),
+    ("sqlite", "compensate", "insert into assent_branch (xid) values (null)", False),
+    ("sqlite", "try", "select * from missing", False),
+    ("mariadb", "try", "create temporary table t (n int check (n > 0)) as select 0 as n", True),
+    ("postgresql", "action", "create temporary table t (n int unique initially deferred); insert into t values (1), (1)", True)])
+def test_a_violated_constraint_says_that_it_does_not_refuse(request, server, op, sql, is_explained):
+    def insert(incoming):
+        with UNSIGNED.enter(connect, incoming) as call:
+            servers.execute(call.connection, sql)
+        return ""
 
-    app = flask.Flask(__name__)
+    app, connect = flask.Flask(__name__), request.getfixturevalue(server).connect
+    UNSIGNED.create_table(connect)
     app.testing = True
     app.post("/")(assent.flask.participant(insert))
-    with pytest.raises(sqlite3.IntegrityError) as raised:
-        app.test_client().post("/", headers={**make_request(op, "order").headers, "Assent-Attempt": "0"})
+    with pytest.raises(Exception, match="(?i)constraint|no such table") as raised:
+        app.test_client().post("/", headers={**make_request(op, secrets.token_hex(8)).headers, "Assent-Attempt": "0"})
     assert ("raise assent.Refused" in str(getattr(raised.value, "__notes__", ""))) == is_explained
+
+
+@pytest.mark.parametrize("is_raised", [False, True])
+@pytest.mark.parametrize("op, report", [("action", ""), ("confirm", "logged"), ("cancel", "logged")])
+def test_a_refusal_of_a_call_that_must_succeed(sqlite, caplog, op, report, is_raised):
+    def refuse(request):
+        with UNSIGNED.enter(sqlite.connect, request) as call:
+            if call.op != "try" and is_raised:
+                raise assent.Refused("sold out")
+            return "", 200 if call.op == "try" else 409
+
+    app, xid = flask.Flask(__name__), secrets.token_hex(8)
+    UNSIGNED.create_table(sqlite.connect)
+    app.post("/")(assent.flask.participant(refuse))
+    app.test_client().post("/", headers=make_request("try", xid + "+" * (op == "action")).headers)
+    with expect_report(report, "which must succeed", caplog):
+        assert app.test_client().post("/", headers=make_request(op, xid).headers).status_code == 409
+
+
+@pytest.mark.parametrize("op, has_guard, report", [
+    ("compensate", True, "logged"), ("compensate", False, ""), ("action", True, "")])
+def test_a_compensation_that_writes_without_the_guard(sqlite, caplog, monkeypatch, op, has_guard, report):
+    def undo():
+        with sqlalchemy.create_engine(sqlite.url, poolclass=sqlalchemy.NullPool).begin() as connection:
+            connection.exec_driver_sql(f"insert into account values ('{secrets.token_hex(8)}', 0)")
+        return ""
+
+    monkeypatch.setattr(HandlerScope, "has_guarded_call", False)
+    app = flask.Flask(__name__)
+    UNSIGNED.create_table(sqlite.connect)
+    app.post("/undo")(undo)
+    app.post("/")(assent.flask.participant(lambda request: ("", get_status(UNSIGNED, sqlite.connect, request))))
+    if has_guard:
+        app.test_client().post("/", headers=make_request("action", secrets.token_hex(8)).headers)
+    with expect_report(report, "undoes work that was never done", caplog):
+        assert app.test_client().post("/undo", headers=make_request(op, "order").headers).status_code == 200
 
 
 @pytest.mark.parametrize("first, second, target, read, report", [

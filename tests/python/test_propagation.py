@@ -368,6 +368,16 @@ def test_a_service_that_does_not_join_is_reported_through_the_chain(caller, serv
         caller.check_rollback(outcome="HEURISTIC")
 
 
+@pytest.mark.parametrize("xid", [None, "订单 1+"])
+def test_an_own_try_needs_no_vote(client, xid):
+    with servers.serve(lambda request: (200, b"")) as url, create_http(url) as http:
+        with client.transaction("TCC", xid=xid and xid + secrets.token_hex(4), wait=90, strict=True) as tx:
+            http.post("/try", headers=(headers := tx.register(url, url)))
+        assert (tx.state.status, tx.state.outcome) == ("COMMITTED", "")
+        with pytest.raises(assent.OutcomeUnknown, match="has not joined"), client.transaction("TCC"):
+            http.post("/try", headers=headers)  # those of another transaction
+
+
 @for_services("fastapi-psycopg")
 def test_a_request_from_a_thread_without_the_context_is_flagged_or_refused(caller):
     def credit():

@@ -164,8 +164,14 @@ class BaseClient:
         check_new_xid(xid)
         # Drawn here, so that OutcomeUnknown can name it.  Increasing xids keep the indexes of guard rows compact.
         xid = xid if xid is not None else f"{time.time_ns() // 1000:014x}{secrets.token_hex(9)}"
-        submitted = await self._transport.post(path, xid=xid, wait_ms=limit_wait_ms(wait), **fields)
-        state = await await_end(self._transport, parse_state(submitted), deadline)
+        try:
+            submitted = await self._transport.post(path, xid=xid, wait_ms=limit_wait_ms(wait), **fields)
+            state = await await_end(self._transport, parse_state(submitted), deadline)
+        except BaseException as error:  # a cancellation, or the exception of a signal handler
+            if not isinstance(error, Error | OutcomeUnknown | TypeError | ValueError):
+                error.add_note(note := f"transaction {xid} may go on despite {type(error).__name__}")
+                log.warning("%s: ask for its state before you repeat the work", note)
+            raise
         if not fields.get("parent") and state.status not in ROLLBACKS:
             watch_submission()
         if not fields.get("parent") and wait:

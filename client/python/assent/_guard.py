@@ -47,11 +47,6 @@ UNGUARDED_TRY = (
     "the guard skips a cancel, and a try of this service has written without the guard, so a rollback may leave that "
     "work: enter the guard in the try too"
 )
-VIOLATIONS = "IntegrityError", "IntegrityConstraintViolationError"  # the second is asyncpg's
-VIOLATED = (
-    "after 500, the coordinator repeats this call, and its transaction waits: to refuse the call, catch the violation "
-    "and raise assent.Refused"
-)
 FORMATTED_NAME = (
     "a consumer is stored as {0!r}, so it handles a message again that {1!r} has handled, as it would after a "
     "renaming of its enum: pass {0!r} as a plain str"
@@ -222,10 +217,6 @@ class AsyncGuard(BaseGuard):
         except Error as error:
             if handler is None or returning is None or not returning.defer_failure(error, handler):
                 raise
-        except Exception as error:
-            if of_call and of_call.may_refuse and any(base.__name__ in VIOLATIONS for base in type(error).__mro__):
-                error.add_note(VIOLATED)  # the handler may still turn it into a refusal
-            raise
         finally:
             request._open_blocks.pop()
         if verdict in REFUSALS:  # only after the commit: the rows may bar a later call

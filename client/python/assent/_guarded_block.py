@@ -25,6 +25,16 @@ from ._step_databases import is_missing_table
 from ._unseen_writes import Tables, check_deferred_triggers, list_views
 
 CONTRADICTED_MAX = 10_000
+MYSQL_VIOLATIONS = 1048, 1062, 1451, 1452, 3819, 4025
+VIOLATED = (
+    "after 500, the coordinator repeats this call, and its transaction waits: to refuse the call, catch the violation "
+    "and raise assent.Refused.  A deferred constraint, such as a foreign key of Django, may fail only after the "
+    "handler has returned, so check it in the block"
+)
+MUST_SUCCEED = (
+    "a handler has refused a {}, which must succeed, so the coordinator repeats it, and its transaction waits: refuse "
+    "in the action or try"
+)
 REFUSALS = {
     "LATE": "the branch has already been undone",
     "STALE": "the fencing token is older than a stored one",
@@ -224,6 +234,7 @@ class GuardedBlock:
         is_joined = outer is not None and outer.is_joined
         await await_held_blocks(local.source, handler)
         async with self._stack:
+            self._stack.enter_context(self._explain_failure(isinstance(outer, HandlerScope) and outer.may_refuse))
             self._stack.enter_context(self._hold)
             self._stack.push_async_callback(self._flag_escape)
             await self._stack.enter_async_context(
@@ -313,6 +324,19 @@ class GuardedBlock:
                 await self._await_response(handler, has_write)
             else:
                 self._report_idleness()
+
+    @contextlib.contextmanager
+    def _explain_failure(self, may_refuse: bool) -> Iterator[None]:
+        """Surrounds the transaction, with its commit after the handler."""
+        try:
+            yield
+        except Exception as error:
+            if self._is_refused and self.is_delivered and FIRST_STATES.get(self._call.op, TRIED) != TRIED:
+                warn_once(MUST_SUCCEED.format(self._call.op))
+            code = read_error_code(getattr(error, "orig", None) or error)
+            if may_refuse and (code in MYSQL_VIOLATIONS or str(code).startswith(("23", "SQLITE_CONSTRAINT"))):
+                error.add_note(VIOLATED)  # the handler may still turn it into a refusal
+            raise
 
     async def _watch_overwrites(self, handler: Handler | None, outer: Scope | None) -> RepeatableOverwrites | None:
         """Return the watch if it may fail the call.  Otherwise it warns: a try is not repeated, a consumer's failure

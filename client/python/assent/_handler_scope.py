@@ -49,15 +49,21 @@ class HandlerScope(Scope):
     )
     RETRIED = (
         "a handler responds to an action or try with {}, so the coordinator repeats the call, and its transaction "
-        "waits: to refuse the call, respond with 409 or raise assent.Refused"
+        "waits: to refuse the call, respond with 409 or raise assent.Refused.  A message cannot be refused"
+    )
+    UNDOES = (
+        "a compensation or cancel has written to {} without the guard, which other calls of this service enter.  It "
+        "also runs if its action was refused or has not arrived, and then undoes work that was never done: enter the "
+        "guard, or write in assent.outside() if the handler recognizes such calls in another way"
     )
     is_of_handler = True
     is_open = False  # except in `watch_call()`
-    is_repeated = is_try = has_handler = False
+    is_repeated = is_try = is_undoing = has_handler = False
     may_refuse = False  # it is the coordinator's call of an action or try
     has_skipped = False  # the guard has found a repeated or empty call
     # One has written without the guard.  Only a guarded cancel shows that this is a mistake.
     has_unguarded_try: ClassVar[bool] = False
+    has_guarded_call: ClassVar[bool] = False
 
     def __init__(self, outer: Scope | None) -> None:
         super().__init__(outer)
@@ -76,7 +82,7 @@ class HandlerScope(Scope):
     def note_block(self, refuses_all: bool) -> None:
         """An earlier write has committed.  Refusing the call helps only if its repetition cannot write again."""
         self.is_strict = self.refuses_all = refuses_all
-        self._has_block = True
+        self._has_block = HandlerScope.has_guarded_call = True
         for view in self._views:
             view.refuses_all, view.has_block = refuses_all, True
         if self._early_write:
@@ -115,6 +121,8 @@ class HandlerScope(Scope):
             HandlerScope.has_unguarded_try |= self.is_try
             if self.is_repeated:
                 warn_once(self.REPEATED.format(self._early_write))
+            elif self.is_undoing and self.has_guarded_call:
+                warn_once(self.UNDOES.format(self._early_write))
 
 
 def get_handler_scope() -> HandlerScope | None:
@@ -168,6 +176,7 @@ def watch_route(path: object, get_header: Callable[[str], object]) -> contextlib
     if (scope := find_handler_scope(get_view(path))) is not None:
         scope.is_repeated, scope.is_try = get_header("attempt") not in (None, "0", b"0"), op in ("try", b"try")
         scope.may_refuse = get_header("attempt") is not None and (scope.is_try or op in ("action", b"action"))
+        scope.is_undoing = op in ("compensate", b"compensate", "cancel", b"cancel")
     return watch_call(scope)
 
 

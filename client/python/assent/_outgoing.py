@@ -5,6 +5,7 @@ import secrets
 import time
 from collections.abc import Callable, Iterator, MutableMapping, Sequence
 from typing import Any, NamedTuple
+from urllib.parse import unquote_plus
 
 import httpx
 
@@ -81,6 +82,11 @@ class Message(NamedTuple):
     def may_write(self) -> bool:
         return self.method not in SAFE_METHODS
 
+    def is_try_of(self, xid: str) -> bool:
+        """Whether it has the headers that `register()` returns."""
+        named = self.headers.get("Assent-Xid", "")
+        return self.headers.get("Assent-Op") == "try" and xid in (named, unquote_plus(named))
+
     def name_service(self) -> str:
         return f"the service {self.url.netloc.decode()}"
 
@@ -153,6 +159,9 @@ class ServiceCall:
                 await record_call(self._scope, "step", f"a step of {self._name}")
             elif self._has_work or self._message.may_write():
                 await record_call(self._scope, "request", self._name)
+            self._tx._accept_vote(self)
+            return None
+        if is_success and vote is None and self._message.is_try_of(self._tx.xid):  # its cancel undoes it
             self._tx._accept_vote(self)
             return None
         if status == NOT_FOUND and vote == f"{self.xid}=empty" and await self._tx._end_child(self.xid):
