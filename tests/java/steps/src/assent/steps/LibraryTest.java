@@ -57,6 +57,7 @@ import java.util.Set;
 import java.util.SortedSet;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.function.Consumer;
@@ -573,12 +574,29 @@ class LibraryTest extends LibraryFixture {
                 "A transaction has committed", () -> s.run(!way.equals("rolls back"), rollBackSaga(way, xid))));
         int handler = store(() -> {
             rollBackSaga(way, xid + "+").run();
+            if (way.equals("cancels")) { // a fallback follows
+                rollBackSaga("closes", xid + " first").run();
+                CLIENT.beginTcc(xid + " second", Duration.ofMinutes(5)).commit(Duration.ZERO);
+            }
             ((ServletRequestAttributes) RequestContextHolder.getRequestAttributes()).getResponse()
                     .setStatus(way.equals("rolls back") ? 409 : 200);
         });
         ListenerTest.forgetWarnings();
         assertEquals(way.matches("ignores|closes") ? List.of(xid + "+") : List.of(), StepsTest.collectWarnings("assent.client",
                 "A request responds", () -> URI.create(s.url + "/alone/" + handler).toURL().openConnection().getHeaderFields()));
+    }
+
+    @Test
+    void aSuccessWithoutItsSubmissionIsReported() throws Exception {
+        String xid = UUID.randomUUID().toString();
+        List<Object> plans = new CopyOnWriteArrayList<>(); // hides them from the garbage collector
+        int handler = store(() -> {
+            plans.add(CLIENT.saga(xid).step(Step.of("pay", "", null)));
+            CLIENT.saga(xid + " submitted").step(Step.of("pay", "", null)).submit(Duration.ZERO);
+        });
+        assertEquals(List.of(xid), StepsTest.collectWarnings("assent.client", "The saga or message {0} was built",
+                () -> URI.create(s.url + "/alone/" + handler).toURL().openConnection().getHeaderFields())
+                .stream().filter(reported -> reported.startsWith(xid)).toList());
     }
 
     private static Code rollBackSaga(String way, String xid) {

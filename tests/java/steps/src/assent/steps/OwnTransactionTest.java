@@ -75,6 +75,10 @@ class OwnTransactionTest {
             new Situation("returns", "refusal", 409, "compensate", 0, null),
             new Situation("handles", "refusal", 409, "compensate", 0, null),
             new Situation("sets", "sql", 409, "compensate", 11, DECLINED),
+            new Situation("plain", "commit", 200, "action", 0, null),
+            new Situation("plain", "none", 503, "action", 0, null),
+            new Situation("plain", "none", 200, "action", 0, "has not committed the connection"),
+            new Situation("undoesNothing", "sql", 200, "compensate", 1, "compensate at"),
             new Situation("returns", "none", 200, "compensate", 10, "has changed no row"));
 
     @EnableAutoConfiguration
@@ -96,7 +100,19 @@ class OwnTransactionTest {
             return http.csrf(csrf -> csrf.disable()).build();
         }
 
-        @PostMapping({"/returns", "/consumes"})
+        @PostMapping("/plain")
+        public ResponseEntity<String> useConnection(HttpServletRequest request) throws SQLException {
+            try (Connection connection = jdbc.getDataSource().getConnection()) {
+                connection.setAutoCommit(false);
+                Guard.enter(connection, Call.of(request::getHeader));
+                if (!request.getParameter("write").equals("none")) {
+                    connection.commit();
+                }
+            }
+            return ResponseEntity.status(Integer.parseInt(request.getParameter("status"))).body("text");
+        }
+
+        @PostMapping({"/returns", "/consumes", "/undoesNothing"})
         @Transactional
         public ResponseEntity<String> returnStatus(HttpServletRequest request) {
             return ResponseEntity.status(work(request)).body("text");
@@ -138,7 +154,8 @@ class OwnTransactionTest {
             } catch (SQLException e) {
                 throw new IllegalStateException(e);
             }
-            return change(request);
+            boolean isIdle = request.getRequestURI().equals("/undoesNothing") && !request.getHeader("Assent-Op").equals("action");
+            return isIdle ? 200 : change(request);
         }
 
         private int change(HttpServletRequest request) {

@@ -9,6 +9,9 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import assent.client.Guard;
 import assent.client.Step;
+import assent.client.Tcc;
+import com.sun.net.httpserver.HttpServer;
+import java.net.InetSocketAddress;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.List;
@@ -32,7 +35,7 @@ class SagaMistakesTest {
         Logger log = Logger.getLogger("assent.client");
         Level level = log.getLevel();
         log.setLevel(Level.WARNING);
-        log.setFilter(entry -> !(entry.getMessage().contains("never submitted") && reported.add("" + entry.getParameters()[0])));
+        log.setFilter(entry -> !(entry.getMessage().contains("not submitted") && reported.add("" + entry.getParameters()[0])));
         try {
             CLIENT.saga(id + " submitted saga").step(Step.of("step", "", null)).submit(Duration.ZERO);
             CLIENT.message(id + " submitted message").step(Step.of("step", "", null)).submit(Duration.ZERO);
@@ -54,7 +57,7 @@ class SagaMistakesTest {
         String xid = UUID.randomUUID().toString();
         Step step = Step.of("step", isDown ? "http://127.0.0.1:" + Service.findFreePort() : "", null).compensate("");
         ListenerTest.forgetWarnings();
-        assertEquals(isReported ? List.of(xid) : List.of(), collectWarnings("assent.client", "The wait of submit()",
+        assertEquals(isReported ? List.of(xid) : List.of(), collectWarnings("assent.client", "The wait of",
                 () -> CLIENT.saga(xid).option("timeoutMs", 30_000).step(step).submit(Duration.ofMillis(waitMs))));
     }
 
@@ -81,6 +84,39 @@ class SagaMistakesTest {
         Map<String, String> headers = makeHeaders(UUID.randomUUID().toString(), "action");
         assertEquals(notes, assertThrows(SQLException.class, () -> guard.handle("POST", "/", headers::get, null,
                 (connection, call) -> connection.createStatement().execute(sql))).getSuppressed().length);
+    }
+
+    @Test
+    void aWaitThatEndsBeforeTheConfirmsIsReported() throws Exception {
+        String xid = UUID.randomUUID().toString();
+        ListenerTest.forgetWarnings();
+        HttpServer participant = HttpServer.create(new InetSocketAddress("127.0.0.1", 0), 0);
+        participant.createContext("/", exchange -> {
+            exchange.sendResponseHeaders(200, -1);
+            exchange.close();
+        });
+        try (Tcc tcc = CLIENT.beginTcc(xid, Duration.ofMinutes(5))) {
+            tcc.branch("seat", "http://127.0.0.1:" + participant.getAddress().getPort(), "", null).get("Assent-Xid");
+            assertEquals(List.of(xid), collectWarnings("assent.client", "The wait of", () -> tcc.commit(Duration.ofMillis(50))));
+            participant.start();
+            Service.awaitEnd(xid);
+        } finally {
+            participant.stop(0);
+        }
+    }
+
+    @ParameterizedTest
+    @CsvSource({"action, 0", "confirm, 1", "cancel, 1"})
+    void aRefusalOfACallThatMustSucceedIsReported(String op, int count) throws Exception {
+        Guard guard = createGuard();
+        String xid = UUID.randomUUID().toString();
+        String tried = op.equals("action") ? xid + "+" : xid;
+        guard.handle("POST", "/", makeHeaders(tried, "try")::get, null, (connection, call) -> { });
+        ListenerTest.forgetWarnings();
+        assertEquals(count, collectWarnings("assent.client", "This may be", () -> assertEquals(409,
+                guard.handle("POST", "/", makeHeaders(xid, op)::get, null, (connection, call) -> {
+                    throw new Guard.Refusal("sold out");
+                }))).size());
     }
 
     private static Guard createGuard() throws SQLException {

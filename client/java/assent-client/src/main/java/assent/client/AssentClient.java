@@ -177,14 +177,15 @@ public final class AssentClient {
         return state;
     }
 
-    /** Submits a saga or message, which ignores the thread's transaction. */
+    /** Submits a saga or message, or commits a TCC. */
     TransactionState submit(String path, Map<String, Object> fields, Duration wait) {
         TransactionState state = postAndWait(path, fields, wait);
         if (wait.toMillis() > 0 && !state.hasEnded() && !fields.containsKey("parent")) {
-            Warnings.CLIENT.logOnce("The wait of submit() has ended before the saga or message {0}, which goes on. Take its "
-                    + "status neither for a success nor for a failure: check hasEnded(), and ask status(xid) later", state.xid());
+            Warnings.CLIENT.logOnce("The wait of submit() or commit() has ended before the transaction {0}, which goes on. Do "
+                    + "not take its status for the result, but ask status(xid) later. A program that does so can pass "
+                    + "Duration.ZERO", state.xid());
         }
-        return LocalTransaction.watchEnclosing(fields, state);
+        return state;
     }
 
     static String encode(String segment) {

@@ -162,6 +162,10 @@ public final class Guard {
             return verdict.isSuccess() ? 200 : 409;
         } catch (Refusal e) {
             LOG.log(Level.DEBUG, "Refused branch {0} of {1}: {2}", call.branch(), call.xid(), e.getMessage());
+            if (!call.op().matches("action|try")) {
+                Warnings.CLIENT.reportMistake("an effect has refused a " + call.op() + ", which must succeed, so the coordinator "
+                        + "repeats it, and its transaction waits. Refuse in the action or try");
+            }
             return 409;
         } catch (SQLException | RuntimeException e) {
             if (call.op().matches("action|try") && headers.apply("Assent-Attempt") != null) {

@@ -38,7 +38,7 @@ public final class Message {
     /** Sends the message unconditionally and waits up to {@code wait} for its delivery. */
     public TransactionState submit(Duration wait) {
         steps.markSubmitted();
-        return client.submit("/transaction/message", fields, wait);
+        return LocalTransaction.watchEnclosing(fields, client.submit("/transaction/message", fields, wait));
     }
 
     /**

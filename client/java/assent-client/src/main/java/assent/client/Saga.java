@@ -36,6 +36,6 @@ public final class Saga {
             Warnings.CLIENT.reportMistake("a step of a saga has no compensation, so its work stays if another step fails, "
                     + "although the saga is then ROLLED_BACK. If there is nothing to undo, declare compensate(\"\")");
         }
-        return client.submit("/transaction/saga", fields, wait);
+        return LocalTransaction.watchEnclosing(fields, client.submit("/transaction/saga", fields, wait));
     }
 }

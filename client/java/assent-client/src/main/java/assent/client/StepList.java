@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.SuccessChecks;
 import assent.client.internal.Warnings;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
@@ -31,10 +32,11 @@ final class StepList extends AbstractList<Map<String, Object>> {
         AtomicBoolean unsent = isUnsent; // the action must not refer to this list
         check = CLEANER.register(this, () -> {
             if (unsent.get()) {
-                System.getLogger("assent.client").log(Level.WARNING, "The saga or message {0} was built but never submitted, "
-                        + "so none of its steps has run. Call submit()", xid);
+                System.getLogger("assent.client").log(Level.WARNING, "The saga or message {0} was built but not submitted, so "
+                        + "none of its steps has run. Call submit() where you build it", xid);
             }
         });
+        SuccessChecks.addCheck("plan " + xid, check::clean);
     }
 
     void markSubmitted() {

@@ -90,7 +90,7 @@ public final class Tcc implements AutoCloseable {
         decided = true;
         TransactionState state;
         try {
-            state = client.postAndWait("/transaction/commit", Map.of("xid", xid), wait);
+            state = client.submit("/transaction/commit", Map.of("xid", xid), wait);
         } catch (AssentException e) {
             decided = wasDecided || e instanceof OutcomeUnknownException || e.code().startsWith("TXN_");
             throw e;

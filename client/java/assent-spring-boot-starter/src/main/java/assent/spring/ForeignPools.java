@@ -75,7 +75,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         this.beans = beans;
         this.properties = properties;
         this.workerWrites = new WorkerWrites(properties.writingThreads(), new Calls());
-        this.unguardedWrites = new UnguardedWrites(properties, this::fail);
+        this.unguardedWrites = new UnguardedWrites(properties, this::isInJta, this::fail);
     }
 
     @Override

@@ -71,6 +71,8 @@ final class GuardedWork {
         /** The work of the latest delivery runs or has run in a transaction without Spring. */
         private boolean isInPlainTransaction;
         private boolean hasPlainEnd;
+        /** The latest guard row is on a watched connection, in a transaction without Spring that has not committed. */
+        private boolean lacksCommit;
         private Work open;
 
         /** A joined request leaves its thread before its transaction ends. */
@@ -267,6 +269,10 @@ final class GuardedWork {
         return xid != null && branch != null && committedCalls.swap(xid, branch, null) != null;
     }
 
+    boolean lacksCommit() {
+        return threads.get().lacksCommit;
+    }
+
     void noteBean(Object bean) {
         if (HAS_ENTITIES) {
             lostUpdates.noteBean(bean);
@@ -311,6 +317,7 @@ final class GuardedWork {
         boolean isWatched = isSeen && HandlerWatch.CURRENT.get() == HandlerWatch.NONE;
         thread.guardConnection = thread.hasSeenGuard ? thread.guardConnection : null;
         thread.hasSeenGuard = false;
+        thread.lacksCommit = isSeen && entry.runs() && !entry.isEffect() && !hasEnd;
         if (GuardEntry.isDelivery(entry.call())) {
             thread.listeners.computeIfAbsent(entry.methods(), Listener::locate);
             thread.checksLeft = CHECKED_STATEMENTS;
@@ -344,6 +351,7 @@ final class GuardedWork {
     /** {@code connection} is null if it belongs to a pool of assent. */
     void noteEnd(Object connection, String method) {
         ThreadState thread = threads.get();
+        thread.lacksCommit &= connection != thread.guardConnection || method.equals("rollback");
         if (!thread.isInPlainTransaction || thread.hasPlainEnd || connection != thread.guardConnection) {
             return;
         }

@@ -17,6 +17,7 @@ import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.UnaryOperator;
 import org.springframework.transaction.support.TransactionSynchronization;
@@ -32,6 +33,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     private static final boolean HAS_ENTITIES = BootClasses.HAS_HIBERNATE && BootClasses.HAS_JPA;
 
     private final DoubtPolicy doubts = new DoubtPolicy(System.getLogger("assent.spring"));
+    private final BooleanSupplier isInJta;
     /** Makes a JTA transaction rollback-only, because the application may catch a refusal. */
     private final Consumer<SQLException> failTransaction;
     private final Map<String, AtomicLong> checkedQueries = new ConcurrentHashMap<>();
@@ -44,8 +46,9 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     /** The route of a try that has written without the guard. Only a guarded cancel shows that this is a mistake. */
     private volatile String unguardedTry;
 
-    UnguardedWrites(AssentProperties properties, Consumer<SQLException> failTransaction) {
+    UnguardedWrites(AssentProperties properties, BooleanSupplier isInJta, Consumer<SQLException> failTransaction) {
         properties.configure(doubts);
+        this.isInJta = isInJta;
         this.failTransaction = failTransaction;
     }
 
@@ -165,6 +168,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         /** Also by a static method. */
         private boolean hasEntered;
         private boolean hasRunEffect;
+        /** Its latest entry was a static method, and not in JTA, which commits without a call of the connection. */
+        private boolean hasLocalEntry;
         /** The latest call of a static method has forbidden the work, and no effect has run. */
         private boolean isSkipped;
         private UnaryOperator<String> headers = header -> null;
@@ -284,6 +289,11 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             if (!hasEntered && guardStatus == 200 && status / 100 == 2 && status != 202) {
                 checkMissingGuard();
             }
+            if (hasLocalEntry && status / 100 == 2 && status != 202 && guardedWork.lacksCommit()) {
+                doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " reports success, but "
+                        + "has not committed the connection that it has passed to the guard, so its work is lost. Call commit() "
+                        + "before you respond, or use Guard.handle");
+            }
             boolean hasOwnCommit = own != null && own.hasCommitted;
             if (guardedWork.takeCommit(headers.apply("Assent-Xid"), headers.apply("Assent-Branch")) || hasOwnCommit) {
                 checkCommittedCall(status, hasOwnCommit && own.isSeen && !hasWritten);
@@ -291,7 +301,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             if (isAction() && SEEMING_REFUSALS.contains(status) && headers.apply("Assent-Attempt") != null) {
                 doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " responds with " + status
                         + ", so the coordinator repeats it, and its transaction waits. To refuse the call, respond with 409 or "
-                        + "throw Guard.Refusal");
+                        + "throw Guard.Refusal. A message cannot be refused");
             }
             if (guardStatus == 200 || status / 100 != 2 || status == 202) {
                 return status;
@@ -315,6 +325,9 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                         + "compensation. Decline within the guard's transaction, by throwing Guard.Refusal");
             } else if (isEmpty && isAction() && !own.isDelivery) {
                 doubts.warn(DoubtfulWork.EMPTY_ACTIONS, Refusal.NEVER, explainEmptyAction());
+            } else if (isEmpty && op.matches("compensate|cancel")) {
+                doubts.warn(DoubtfulWork.EMPTY_ACTIONS, Refusal.NEVER, "the " + op + " at " + name + " has changed no row, "
+                        + "unless a function has, but counts as done. Check how the handler tests call.op()");
             }
         }
 
@@ -327,6 +340,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
         void noteEntry(GuardEntry entry, boolean isSeen) {
             isIdle = isSeen && entry.runs();
+            hasLocalEntry = !entry.isEffect() && !isInJta.getAsBoolean();
             hasEntered = true;
             if (entry.runs() && !entry.isEffect() && TransactionSynchronizationManager.isSynchronizationActive()) {
                 own = new OwnTransaction(isSeen, GuardEntry.isDelivery(entry.call()));

@@ -1,7 +1,7 @@
 package assent.spring.web;
 
 import assent.client.internal.HandlerWatch;
-import assent.client.internal.RequestRollbacks;
+import assent.client.internal.SuccessChecks;
 import assent.client.internal.WorkerResults;
 import assent.jta.internal.RequestCommits;
 import jakarta.servlet.FilterChain;
@@ -16,7 +16,7 @@ import org.springframework.web.filter.OncePerRequestFilter;
 /**
  * Watches the servlet that gets a participant's call, such as Jersey's. Other filters, such as a session's, may write freely. In
  * Spring MVC, {@link ParticipantInterceptor} replaces this watch with one that knows the route. The response of any request
- * is also compared with its {@link RequestCommits} and {@link RequestRollbacks}.
+ * is also compared with its {@link RequestCommits} and {@link SuccessChecks}.
  */
 final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
     private final HandlerWatch.Factory watches;
@@ -58,12 +58,12 @@ final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
         watchCall(request, null);
         int status = HttpServletResponse.SC_INTERNAL_SERVER_ERROR;
         RequestCommits commits = RequestCommits.watchThread();
-        try (commits; RequestRollbacks rollbacks = RequestRollbacks.watchThread()) {
+        try (commits; SuccessChecks successes = SuccessChecks.watchThread()) {
             chain.doFilter(request, response);
             status = response.getStatus();
             if (!request.isAsyncStarted()) {
                 checkStatus(response);
-                rollbacks.checkStatus(status);
+                successes.checkStatus(status);
             }
         } finally {
             HandlerWatch.CURRENT.remove();
