@@ -448,12 +448,13 @@ def test_a_log_or_cache_in_a_database_is_not_the_blocks_work(run_test, stack, mo
         class Recorder(logging.Handler):
             def emit(self, record):
                 run(layer.execute(UPDATE.format(account)))
+                messages.append(record.getMessage())
 
         async def log_and_cache():
             logging.getLogger("assent").error("a call")
-            cache.set(account, read_balance())
+            cache.set(account, read_balance() - sum("refused a compensate" in message for message in messages))
 
-        cache, table = DatabaseCache(f"cache_{account}", {}), f"cache_{account}"
+        cache, table, messages = DatabaseCache(f"cache_{account}", {}), f"cache_{account}", []
         timestamp = "timestamptz" if stack.server == "postgresql" else "datetime"
         await layer.execute(f"create table {table} (cache_key varchar(99) primary key, value text, expires {timestamp})")
         with monkeypatch.context() as patch:
