@@ -210,9 +210,14 @@ def note_entry(call: Call, verdict: str, header: object = None) -> None:
             warn_once(SAME_DELIVERY.format(site, name))
 
 
+def identify_request(call: Call, op: str, target: str) -> tuple[tuple[str, ...], int]:
+    """Return its key and value in `requests`."""
+    return (make_scoped_key(call), call.branch, op), hash((target, bytes(call.body)))
+
+
 def compare_request(call: Call, verdict: str, target: str) -> None:
     """Two pieces of work may have got one branch name."""
-    key, digest = (make_scoped_key(call), call.branch, call.op), hash((target, bytes(call.body)))
+    key, digest = identify_request(call, call.op, target)
     with entries_lock:
         if verdict == "RUN":
             requests[key] = digest
@@ -222,15 +227,16 @@ def compare_request(call: Call, verdict: str, target: str) -> None:
 
 
 @contextlib.contextmanager
-def watch_operation(call: Call, target: str) -> Iterator[Call]:
+def watch_operation(call: Call, target: str) -> Iterator[None]:
     """Surrounds the application's block.  One handler may serve two operations, but must then tell them apart."""
     op = call.op
     if call.first and (undone := UNDONE_OPERATIONS.get(op)):
+        key, digest = identify_request(call, undone, target)
         with entries_lock:
-            if requests.get((make_scoped_key(call), call.branch, undone)) == hash((target, bytes(call.body))):
+            if requests.get(key) == digest:
                 unread_ops.add(id(call))
     try:
-        yield call
+        yield
         if id(call) in unread_ops:
             warn_once(SAME_WORK.format(op, UNDONE_OPERATIONS[op]))
     finally:

@@ -17,14 +17,14 @@ from ._blocking import BlockingContext, make_blocking, make_blocking_context, sh
 from ._call import Call
 from ._database import GUARD_TABLE, check_table_name
 from ._enclosing import check_sent_messages, watch_submission
-from ._errors import Error, OutcomeUnknown
+from ._errors import Error, OutcomeUnknown, note_interruption
 from ._global_block import run_global
 from ._guarded_block import query_outcome, run_guarded
 from ._handler_scope import check_new_xid
 from ._json import decode, encode, name_fields
 from ._local import is_connector, open_local
 from ._requests import begin_new, check_urls, report
-from ._scope import install_early_hooks, log, warn_once
+from ._scope import install_early_hooks, warn_once
 from ._single_use import SingleUse, make_context
 from ._state import ROLLBACKS, State, await_end, fetch_state, limit_wait_ms, parse_state, watch_result
 from ._transaction import AsyncTransaction, Mode, Transaction
@@ -169,8 +169,7 @@ class BaseClient:
             state = await await_end(self._transport, parse_state(submitted), deadline)
         except BaseException as error:  # a cancellation, or the exception of a signal handler
             if not isinstance(error, Error | OutcomeUnknown | TypeError | ValueError):
-                error.add_note(note := f"transaction {xid} may go on despite {type(error).__name__}")
-                log.warning("%s: ask for its state before you repeat the work", note)
+                note_interruption(error, f"transaction {xid} may go on")
             raise
         if not fields.get("parent") and state.status not in ROLLBACKS:
             watch_submission()
@@ -281,8 +280,7 @@ class AsyncClient(BaseClient):
             watch_submission()
         except (Exception, asyncio.CancelledError) as error:
             if is_committing and not isinstance(error, Exception):
-                error.add_note(note := f"the message {xid} and its work may have committed despite CancelledError")
-                log.warning("%s: ask for its state before you repeat the work", note)
+                note_interruption(error, f"the message {xid} and its work may have committed")
             if is_committed:  # a hook has failed
                 raise
             # Only the rows can tell: the block may have committed by itself, or a proxy may have lost the response.

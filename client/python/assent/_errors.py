@@ -50,6 +50,14 @@ class Refused(Exception):
         self.status = status
 
 
+def note_interruption(error: BaseException, outcome: str) -> None:
+    """`error` would tell its handler that the work had no effect."""
+    note = f"{outcome} despite {type(error).__name__}"
+    if note not in getattr(error, "__notes__", ()):
+        error.add_note(note)
+        logging.getLogger("assent").warning("%s: ask for its state before you repeat the work", note)
+
+
 @contextlib.contextmanager
 def wrap_hook_errors() -> Iterator[None]:
     """After a commit, no exception may say that the work had no effect: its handler would repeat the work."""

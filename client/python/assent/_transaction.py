@@ -21,7 +21,7 @@ from ._blocking import identify_caller, is_blocking, is_in_event_loop, make_bloc
 from ._call import Call, format_headers
 from ._commit_order import CommitOrder
 from ._database import MISSING_TABLE, Database
-from ._errors import Error, OutcomeUnknown
+from ._errors import Error, OutcomeUnknown, note_interruption
 from ._foreign import read_error_code
 from ._handler import current_handler
 from ._local import Local, is_connector, open_local
@@ -44,6 +44,7 @@ from ._savepoints import Markers, check_losses, has_work, record_call
 from ._scope import Block, Strict, Surroundings, current, is_new_call_stack, log, outside, warn_once
 from ._single_use import TryHeaders
 from ._state import (
+    ROLLBACKS,
     Poll,
     State,
     await_descendants,
@@ -256,7 +257,7 @@ class BaseTransaction:
                 state = await fetch_state(transport, xid)
         except Error as error:
             return error.code == "TXN_NOT_FOUND"
-        return state.status in ("ROLLING_BACK", "ROLLED_BACK") and not state.outcome
+        return state.status in ROLLBACKS and not state.outcome
 
     def _fail(self, reason: str) -> Error:
         """Prevent the commit, even if the application catches the returned error."""
@@ -556,15 +557,12 @@ class BaseTransaction:
         if self.state.status not in COMMITTED:  # or the branches would keep their locks until the deadline
             with shield(), contextlib.suppress(Exception):
                 self.state = parse_state(await self._transport.post("transaction/rollback", xid=self.xid))
-        if self.state.status not in ("ROLLING_BACK", "ROLLED_BACK"):
+        if self.state.status not in ROLLBACKS:
             self._note_interruption(error)
 
     def _note_interruption(self, error: BaseException) -> None:
         verb = "has" if self.state.status in COMMITTED else "may have"
-        note = f"transaction {self.xid} {verb} committed despite {type(error).__name__}"
-        if note not in getattr(error, "__notes__", ()):
-            error.add_note(note)
-            log.warning("%s: ask for its state before you repeat the work", note)
+        note_interruption(error, f"transaction {self.xid} {verb} committed")
 
     def _has_committed(self) -> bool:
         return self.state.status in COMMITTED and self.state.outcome != "HEURISTIC"
