@@ -4,6 +4,7 @@ import assent.client.internal.GuardEntry;
 import assent.client.internal.GuardScope;
 import assent.client.internal.HandlerWatch;
 import assent.client.internal.OwnSql;
+import assent.client.internal.SuccessChecks;
 import assent.client.internal.WorkerResults;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
@@ -286,10 +287,11 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         @Override
         public int checkStatus(int status, boolean canChange, boolean isBodyKnown) {
             takeWorkerResult();
-            if (!hasEntered && guardStatus == 200 && status / 100 == 2 && status != 202) {
+            boolean isDone = SuccessChecks.isDone(status);
+            if (!hasEntered && guardStatus == 200 && isDone) {
                 checkMissingGuard();
             }
-            if (hasLocalEntry && status / 100 == 2 && status != 202 && guardedWork.lacksCommit()) {
+            if (hasLocalEntry && isDone && guardedWork.lacksCommit()) {
                 doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " reports success, but "
                         + "has not committed the connection that it has passed to the guard, so its work is lost. Call commit() "
                         + "before you respond, or use Guard.handle");
@@ -303,7 +305,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                         + ", so the coordinator repeats it, and its transaction waits. To refuse the call, respond with 409 or "
                         + "throw Guard.Refusal. A message cannot be refused");
             }
-            if (guardStatus == 200 || status / 100 != 2 || status == 202) {
+            if (guardStatus == 200 || !isDone) {
                 return status;
             }
             String reason = "the handler of " + name + " responds with success, although the guard has not run the " + op

@@ -28,8 +28,13 @@ public final class SuccessChecks implements AutoCloseable {
         }
     }
 
+    /** Whether a response with this status says that the work is done. 202 says only that it has begun. */
+    public static boolean isDone(int status) {
+        return status / 100 == 2 && status != 202;
+    }
+
     public void checkStatus(int status) {
-        if (status / 100 == 2 && status != 202) {
+        if (isDone(status)) {
             checks.values().forEach(Runnable::run);
         }
     }
