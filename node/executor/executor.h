@@ -12,6 +12,7 @@
  *   Assent-Op                   "confirm", "cancel", "action", "compensate", "try", "query" or "callback"
  *   Assent-Token                fencing token in decimal; larger for later decisions: refuse older ones
  *   Assent-Attempt              0 for the first call
+ *   Assent-Mode                 the transaction's, unless the call goes to a broker
  *   Assent-Action               "SUCCESS" in a compensation whose action has succeeded
  *   traceparent                 as given with the begin, or the span of this call (span_ids.h)
  *

@@ -243,6 +243,19 @@ def test_a_message_that_outlives_the_writes_of_a_session_is_logged(assent_client
             getattr(session, end)()
 
 
+@pytest.mark.parametrize("flushes", [False, True])
+@pytest.mark.parametrize("end, report", [("commit", ""), ("rollback", "logged")])
+def test_a_message_that_outlives_a_savepoint_is_logged(assent_client, postgresql, caplog, flushes, end, report):
+    engine = sqlalchemy.create_engine(postgresql.url, poolclass=sqlalchemy.NullPool)
+    with expect_report(report, "stays although", caplog), orm.Session(engine) as session, session.begin():
+        savepoint = session.begin_nested()
+        session.add(Account(id=secrets.token_hex(8), balance=0))
+        if flushes:
+            session.flush()
+        assent_client.message([Step("")])
+        getattr(savepoint, end)()
+
+
 def test_a_message_that_outlives_the_writes_of_an_async_session_is_logged(assent_node, postgresql, caplog):
     async def send():
         engine = create_async_engine(postgresql.url, poolclass=sqlalchemy.NullPool)

@@ -289,6 +289,23 @@ def test_a_savepoint_that_undoes_part_of_the_work_is_reported(run_consumer, capl
     assert run_consumer(test) == 1
 
 
+@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "pymysql", "mariadb")], ids=str)
+@pytest.mark.parametrize("sql, writes_again, report", [
+    ("update account set balance = 1e30", False, "logged"), ("update account set balance = 1e30", True, ""),
+    ("insert into account select * from account", False, "")])
+def test_a_caught_error_of_the_last_statement_is_reported(run_consumer, caplog, sql, writes_again, report):
+    async def test(layer, guard, account):
+        with expect_report(report, "last statement", caplog):
+            async with consume(guard, layer, account):
+                await layer.add(account, 1)
+                with pytest.raises(sqlalchemy.exc.DBAPIError):
+                    await layer.execute(f"{sql} where id = '{account}'")
+                if writes_again:
+                    await layer.add(account, 1)
+
+    assert run_consumer(test) == 1 + writes_again
+
+
 @pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "psycopg", "postgresql")], ids=str)
 def test_a_change_of_a_detached_object_is_reported(run_consumer, caplog):
     async def test(layer, guard, account):

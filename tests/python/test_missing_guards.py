@@ -171,8 +171,9 @@ def test_a_violated_constraint_says_that_it_does_not_refuse(request, server, op,
 
 
 @pytest.mark.parametrize("is_raised", [False, True])
-@pytest.mark.parametrize("op, report", [("action", ""), ("confirm", "logged"), ("cancel", "logged")])
-def test_a_refusal_of_a_call_that_must_succeed(sqlite, caplog, op, report, is_raised):
+@pytest.mark.parametrize("mode, op, report", [
+    ("SAGA", "action", ""), ("MESSAGE", "action", "logged"), ("TCC", "confirm", "logged"), ("TCC", "cancel", "logged")])
+def test_a_refusal_of_a_call_that_must_succeed(sqlite, caplog, mode, op, report, is_raised):
     def refuse(request):
         with UNSIGNED.enter(sqlite.connect, request) as call:
             if call.op != "try" and is_raised:
@@ -184,7 +185,8 @@ def test_a_refusal_of_a_call_that_must_succeed(sqlite, caplog, op, report, is_ra
     app.post("/")(assent.flask.participant(refuse))
     app.test_client().post("/", headers=make_request("try", xid + "+" * (op == "action")).headers)
     with expect_report(report, "which must succeed", caplog):
-        assert app.test_client().post("/", headers=make_request(op, xid).headers).status_code == 409
+        headers = {**make_request(op, xid).headers, "Assent-Mode": mode}
+        assert app.test_client().post("/", headers=headers).status_code == 409
 
 
 @pytest.mark.parametrize("op, has_guard, report", [

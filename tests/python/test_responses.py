@@ -8,6 +8,7 @@ import functools
 import secrets
 import subprocess
 import sys
+from typing import Annotated
 
 import django.db.transaction
 import django.http
@@ -504,7 +505,7 @@ def test_every_stack_discards_the_writes_of_a_repeated_call(request, stack):
     assert server.run(f"select balance from account where id = '{account}'") == [(25,)]
 
 
-@pytest.mark.parametrize("path", ["/async", "/thread"])
+@pytest.mark.parametrize("path", ["/async", "/thread", "/dependency"])
 @pytest.mark.parametrize("has_middleware", [False, True])
 def test_the_response_of_fastapi_decides_without_incoming(assent_client, sqlite, path, has_middleware):
     engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
@@ -521,6 +522,13 @@ def test_the_response_of_fastapi_decides_without_incoming(assent_client, sqlite,
     @app.post("/async")
     async def respond_async(request: fastapi.Request, status: int):
         return fastapi.responses.JSONResponse(respond(request, fastapi.Response(), status), status)
+
+    def get_response(response: fastapi.Response):
+        return response
+
+    @app.post("/dependency")
+    def respond_by_dependency(request: fastapi.Request, status: int, response: Annotated[object, fastapi.Depends(get_response)]):
+        return respond(request, response, status)
 
     if has_middleware:
         app.add_middleware(assent.fastapi.JoinMiddleware, engines={"a": engine}, client=assent_client, key="k" * 32)

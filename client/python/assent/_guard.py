@@ -179,6 +179,7 @@ class AsyncGuard(BaseGuard):
             local = await open_local(connection)
             block, source = GuardedBlock(local, self._table, call), local.source or type(local.database)
             block.is_delivered = True
+            block.is_message = call.op == "action" and read_headers(request).get("mode") == "MESSAGE"
             uncommitted[source] = uncommitted.pop(None, self._is_strict)  # it replaces an earlier attempt
             async with block.run(note_commit, self._strict, handler) as verdict:
                 compare_request(call, verdict, request.target)

@@ -19,7 +19,15 @@ from ._local import Local, open_local
 from ._mysql import ABORTING_ERRORS
 from ._overwrites import LOST_IN_BLOCK, Overwrites, RepeatableOverwrites
 from ._rows import FIRST_STATES, TRIED, Rows
-from ._savepoints import Markers, NoWrite, check_losses, explain_no_write, has_only_counted_writes, has_work
+from ._savepoints import (
+    Markers,
+    NoWrite,
+    check_losses,
+    ends_with_failure,
+    explain_no_write,
+    has_only_counted_writes,
+    has_work,
+)
 from ._scope import Block, Scope, Strict, current, enter_scope, get_transaction, log, warn_once, warn_or_refuse
 from ._step_databases import is_missing_table
 from ._unseen_writes import Tables, check_deferred_triggers, list_views
@@ -33,7 +41,7 @@ VIOLATED = (
 )
 MUST_SUCCEED = (
     "a handler has refused a {}, which must succeed, so the coordinator repeats it, and its transaction waits: refuse "
-    "in the action or try"
+    "only in a saga's action or a try"
 )
 REFUSALS = {
     "LATE": "the branch has already been undone",
@@ -100,6 +108,10 @@ NO_ROW = (
 PARTLY_UNDONE = (
     "a savepoint has undone part of a guarded block, but a repetition skips all of it: let the exception leave the "
     "block, or make an attempt that may fail in assent.outside()"
+)
+FAILED_LAST = (
+    "the last statement of a guarded block has failed, but its earlier writes commit, and the call counts as done: "
+    "raise assent.Refused or let the exception pass, or make an attempt that may fail in assent.outside()"
 )
 SENT_REQUEST = (
     "a guarded block has sent a request to {} and then failed.  Nothing undoes that request, and a repetition sends it "
@@ -198,6 +210,7 @@ class GuardedBlock:
     _may_be_partial = False  # a `return` has left it after a write
     _is_refused = _is_held = False
     _row_time: object = None  # of the guard row before the rollback of a refusal, if it is known
+    is_message = False  # its action cannot be refused
     is_delivered = False  # its call comes from outside, and is repeated after an exception
 
     def __init__(
@@ -331,7 +344,9 @@ class GuardedBlock:
         try:
             yield
         except Exception as error:
-            if self._is_refused and self.is_delivered and FIRST_STATES.get(self._call.op, TRIED) != TRIED:
+            if self._is_refused and self.is_message:
+                warn_once(MUST_SUCCEED.format("message"))
+            elif self._is_refused and self.is_delivered and FIRST_STATES.get(self._call.op, TRIED) != TRIED:
                 warn_once(MUST_SUCCEED.format(self._call.op))
             code = read_error_code(getattr(error, "orig", None) or error)
             if may_refuse and (code in MYSQL_VIOLATIONS or str(code).startswith(("23", "SQLITE_CONSTRAINT"))):
@@ -358,6 +373,8 @@ class GuardedBlock:
         if has_work(scope) or local.driver_writes:
             if not scope.has_declared_work and any(one.kind == "write" and one.is_undone for one in scope.effects[-1]):
                 return functools.partial(warn_once, PARTLY_UNDONE)
+            if not scope.has_declared_work and ends_with_failure(scope):
+                return functools.partial(warn_once, FAILED_LAST)
             return local.report_missed_rows if local.missed else None
         if scope.has_declared_work or local.before_commit:
             return None

@@ -144,6 +144,12 @@ def explain_no_write(block: Block, connection: object) -> NoWrite | None:
     return "failed" if any(effect.kind == "failed statement" for effect in effects) else "none"
 
 
+def ends_with_failure(block: Block) -> bool:
+    """Whether no write has made up for a caught error.  After a failed insert, the row may already exist."""
+    effects = [effect for effect in block.effects[-1] if effect.kind in ("write", "failed statement")]
+    return bool(effects) and effects[-1].kind == "failed statement" and not effects[-1].may_exist
+
+
 def has_only_counted_writes(block: Block, connection: object) -> bool:
     return all(one.is_counted for one in block.effects[-1] if one.connection is connection and one.kind == "write")
 

@@ -75,7 +75,9 @@ def list_open_writers() -> list[object]:
 
 def watch_enclosing_writers(warning: str) -> None:
     """The work that `warning` describes has committed by itself."""
-    rollback_warnings.update(dict.fromkeys(list_open_writers(), warning))
+    for writer in list_open_writers():
+        owner: Any = writer if isinstance(writer, Session) else getattr(writer, "connection", None)
+        rollback_warnings.update(dict.fromkeys(filter(None, (writer, owner.get_nested_transaction())), warning))
 
 
 def report_rollback(writer: object) -> None:
@@ -244,8 +246,7 @@ def watch_connection(session: Session, transaction: SessionTransaction, connecti
 
 @event.listens_for(Session, "after_rollback")
 def note_session_rollback(session: Session) -> None:
-    if not session.in_nested_transaction():
-        report_rollback(session)
+    report_rollback(session.get_nested_transaction() or session)
     if watch := find_watch(session.get_nested_transaction() or session.get_transaction()):
         watch.note_rollback(has_pending_changes(session))
 
@@ -372,6 +373,7 @@ def note_rollback(connection: Connection) -> None:
 
 @event.listens_for(Engine, "rollback_savepoint")
 def note_savepoint_rollback(connection: Connection, *details: object) -> None:
+    report_rollback(connection.get_nested_transaction())
     run_rollback_hooks(connection, connection.get_nested_transaction())
 
 

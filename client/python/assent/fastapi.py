@@ -1,6 +1,7 @@
 """FastAPI handlers as participants, and as part of a calling service's transaction."""
 
 import contextlib
+import contextvars
 import copy
 import functools
 import inspect
@@ -26,6 +27,8 @@ from ._scope import current
 __all__ = ["Incoming", "JoinMiddleware"]
 
 _WRAPPED = "_assent_endpoint"
+# The response whose status the running handler and its dependencies may set.
+_template: contextvars.ContextVar[fastapi.Response | None] = contextvars.ContextVar("assent_template", default=None)
 
 
 async def _check_response(call: Callable[..., Any], app: Any, scope: Scope, receive: Receive, send: Send) -> None:
@@ -61,17 +64,24 @@ async def _check_result(serialize: Callable[..., Any], *args: Any, **options: An
     return await serialize(*args, **options)
 
 
+async def _note_template(solve: Callable[..., Any], **options: Any) -> Any:
+    solved = await solve(**options)
+    if get_handler_scope() is not None:
+        _template.set(solved.response)
+    return solved
+
+
 async def _run_with_handler(run: Callable[..., Any], *, dependant: Any, **options: Any) -> Any:
     """A handler without `Incoming` also decides its commit."""
     if get_handler_scope() is not None and current_handler.get() is None:
-        endpoint, template = dependant.call, options["values"].get(dependant.response_param_name)
-        handler = Handler(functools.partial(_describe_response, None, template), is_declared=False)
-        dependant = copy.copy(dependant)
+        handler = Handler(functools.partial(_describe_response, None, _template.get()), is_declared=False)
+        endpoint, dependant = dependant.call, copy.copy(dependant)
         dependant.call = functools.wraps(endpoint)(lambda **values: handler.call(lambda: endpoint(**values)))
     return await run(dependant=dependant, **options)
 
 
 replace_call(fastapi.FastAPI, _check_response)
+replace_method(fastapi.routing, "solve_dependencies", _note_template)
 replace_method(fastapi.routing, "run_endpoint_function", _run_with_handler)
 replace_method(fastapi.routing, "serialize_response", _check_result)
 replace_method(fastapi.BackgroundTasks, "__call__", run_tasks)  # which does not call Starlette's method

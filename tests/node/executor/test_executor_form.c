@@ -199,6 +199,7 @@ static void native_calls_carry_everything_in_headers(void **state)
         assert_string_equal(header(&f, "Assent-Branch"), "01");
         assert_string_equal(header(&f, "Assent-Token"), "77");
         assert_string_equal(header(&f, "Assent-Attempt"), "3");
+        assert_string_equal(header(&f, "Assent-Mode"), "XA");
         assert_string_equal(header(&f, "traceparent"), TRACE);
         assert_null(header(&f, "Assent-Signature"));
         assert_null(header(&f, "Assent-Prepared-Id"));

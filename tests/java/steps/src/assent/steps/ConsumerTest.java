@@ -535,6 +535,17 @@ class ConsumerTest {
                 consumer.consume(createId(), credit, NOTHING);
                 assertThrows(ArithmeticException.class, () -> consumer.consumeAndFail("drop table if exists missing"));
             })).toString().contains("consumeAndFail has gone on after a procedure or DDL"));
+            for (String sql : database.equals(MARIADB) ? List.of("update account set balance = 1e30",
+                    "insert into account select * from account") : List.<String>of()) {
+                Code fail = () -> assertThrows(DataAccessException.class, () -> consumer.run(sql + " where id = " + account));
+                for (List<Code> work : List.of(List.of(credit, fail), List.of(fail, credit))) {
+                    assertEquals(sql.startsWith("update") && work.get(1) == fail, collectWarnings("assent.spring", "This may be",
+                            () -> deliver(() -> {
+                                consumer.consume(createId(), credit, NOTHING);
+                                deliverInOwn(createId(), () -> work.forEach(Shop::run), NOTHING);
+                            })).toString().contains("the failure of its last write"));
+                }
+            }
             for (int checks : database.equals(MARIADB) ? List.of(1, 0) : List.<Integer>of()) {
                 consumer.run("create or replace table card (id int primary key)");
                 assertEquals(checks == 0, collectWarnings("assent.spring", "This may be", () -> deliver(() -> {

@@ -106,17 +106,18 @@ class SagaMistakesTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"action, 0", "confirm, 1", "cancel, 1"})
-    void aRefusalOfACallThatMustSucceedIsReported(String op, int count) throws Exception {
+    @CsvSource({"SAGA, action, 0", "MESSAGE, action, 1", "TCC, confirm, 1", "TCC, cancel, 1"})
+    void aRefusalOfACallThatMustSucceedIsReported(String mode, String op, int count) throws Exception {
         Guard guard = createGuard();
         String xid = UUID.randomUUID().toString();
         String tried = op.equals("action") ? xid + "+" : xid;
         guard.handle("POST", "/", makeHeaders(tried, "try")::get, null, (connection, call) -> { });
         ListenerTest.forgetWarnings();
         assertEquals(count, collectWarnings("assent.client", "This may be", () -> assertEquals(409,
-                guard.handle("POST", "/", makeHeaders(xid, op)::get, null, (connection, call) -> {
-                    throw new Guard.Refusal("sold out");
-                }))).size());
+                guard.handle("POST", "/", name -> name.equals("Assent-Mode") ? mode : makeHeaders(xid, op).get(name), null,
+                        (connection, call) -> {
+                            throw new Guard.Refusal("sold out");
+                        }))).size());
     }
 
     private static Guard createGuard() throws SQLException {
