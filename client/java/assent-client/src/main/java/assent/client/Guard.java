@@ -162,9 +162,10 @@ public final class Guard {
             return verdict.isSuccess() ? 200 : 409;
         } catch (Refusal e) {
             LOG.log(Level.DEBUG, "Refused branch {0} of {1}: {2}", call.branch(), call.xid(), e.getMessage());
-            if (!call.op().matches("action|try")) {
-                Warnings.CLIENT.reportMistake("an effect has refused a " + call.op() + ", which must succeed, so the coordinator "
-                        + "repeats it, and its transaction waits. Refuse in the action or try");
+            String refused = "MESSAGE".equals(headers.apply("Assent-Mode")) ? "message" : call.op();
+            if (!refused.matches("action|try")) {
+                Warnings.CLIENT.reportMistake("an effect has refused a " + refused + ", which must succeed, so the coordinator "
+                        + "repeats it, and its transaction waits. Refuse only in a saga's action or a try");
             }
             return 409;
         } catch (SQLException | RuntimeException e) {

@@ -2,8 +2,8 @@ package assent.client;
 
 import assent.client.internal.CallThreads;
 import assent.client.internal.GuardEntry;
+import assent.client.internal.ResponseChecks;
 import assent.client.internal.RollbackWarnings;
-import assent.client.internal.SuccessChecks;
 import assent.client.internal.Warnings;
 import java.sql.Connection;
 import java.sql.SQLException;
@@ -64,7 +64,7 @@ final class LocalTransaction {
             boolean isRolledBack = state.status().matches("ROLL(?:ING|ED)_BACK");
             if (!SpringTransaction.compareOutcomes(state, isRolledBack)) {
                 // A TCC has no fields, and may be the fallback for one that an exception has closed.
-                SuccessChecks.addCheck("result " + fields.get("xid"), () -> {
+                ResponseChecks.addSuccessCheck("result " + fields.get("xid"), () -> {
                     if (isRolledBack && !state.isRead) {
                         Warnings.CLIENT.logOnce("A request responds with success although its saga or TCC {0} has rolled back. "
                                 + "Check the status that submit() returns, and end a Tcc with commit() or rollback()",

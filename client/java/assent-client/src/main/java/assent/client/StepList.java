@@ -1,6 +1,6 @@
 package assent.client;
 
-import assent.client.internal.SuccessChecks;
+import assent.client.internal.ResponseChecks;
 import assent.client.internal.Warnings;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.lang.System.Logger.Level;
@@ -36,7 +36,7 @@ final class StepList extends AbstractList<Map<String, Object>> {
                         + "none of its steps has run. Call submit() where you build it", xid);
             }
         });
-        SuccessChecks.addCheck("plan " + xid, check::clean);
+        ResponseChecks.addSuccessCheck("plan " + xid, check::clean);
     }
 
     void markSubmitted() {

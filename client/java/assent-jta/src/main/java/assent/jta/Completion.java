@@ -3,9 +3,9 @@ package assent.jta;
 import assent.client.AssentClient;
 import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
+import assent.client.internal.ResponseChecks;
 import assent.jta.Branch.Ending;
 import assent.jta.internal.EscapeLog;
-import assent.jta.internal.RequestCommits;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.MissingNode;
 import java.lang.System.Logger.Level;
@@ -247,7 +247,7 @@ final class Completion {
             }
             committed = true;
             if (!nested && isGlobal) {
-                RequestCommits.noteCommit(jta.doubtPolicy());
+                ResponseChecks.setErrorCheck(jta.doubtPolicy()::warnOfFailedRequest);
             }
         } finally { // the readers' locks outlive the commit
             late.forEach(branch -> branch.release(branch.finish(false) == Ending.AS_DECIDED));

@@ -29,6 +29,10 @@ final class LocalScope implements TransactionSynchronization {
     private static final String PGJDBC = "org.postgresql.core.BaseConnection";
     /** A deadlock, and a conflict under MariaDB's {@code innodb_snapshot_isolation}. Both roll back the transaction. */
     private static final Set<Integer> MYSQL_ABORTED = Set.of(1213, 1020);
+    /** The states of an invalid value, a trigger's signal and a violated constraint, except PostgreSQL's duplicate key. */
+    private static final Pattern VIOLATION = Pattern.compile("22.*|45000|23(?!505).*");
+    private static final int MYSQL_DUPLICATE = 1062;
+    private static final int MYSQL_CHECK = 3819;
     /** MariaDB's driver has replaced a lost session, and with it the transaction. */
     private static final String RECONNECTED = "25S03";
     /** Null without pgjdbc. */
@@ -51,6 +55,8 @@ final class LocalScope implements TransactionSynchronization {
     private boolean hasSavepoint;
     private boolean hasLostWrites;
     private boolean hasFailedInBulk;
+    /** No write has made up for it. A duplicate key does not count, because the row may already be right. */
+    private boolean endsWithViolation;
     private boolean hasUncheckedError;
     /** Repeats {@link #checkErrors} at the commit of the connection. Null if the transaction has no guard row or message. */
     private Runnable lastCheck;
@@ -91,6 +97,7 @@ final class LocalScope implements TransactionSynchronization {
             Object result = execution.run();
             writer = writer == null && (OwnSql.find() == OwnSql.GUARD || Jdbc.seemsToWrite(sql, result)) ? connection : writer;
             if (OwnSql.find() == null) {
+                endsWithViolation = endsWithViolation && !Jdbc.seemsToWrite(sql, result);
                 savepoints.noteResult(sql, result);
                 Object count = Boolean.FALSE.equals(result) ? (Object) statement.getUpdateCount() : result;
                 increments.noteResult(sql, count);
@@ -101,9 +108,15 @@ final class LocalScope implements TransactionSynchronization {
             increments.noteResult(OwnSql.find() == null ? sql : null, null);
             hasLostWrites |= writer != null && (MYSQL_ABORTED.contains(e.getErrorCode()) || RECONNECTED.equals(e.getSQLState()));
             hasUncheckedError |= connection == writer;
+            endsWithViolation |= connection == writer && OwnSql.find() == null && isViolation(e);
             hasFailedInBulk |= writer != null && BulkInserts.mayHaveUndoneWrites(connection, e);
             throw e;
         }
+    }
+
+    private static boolean isViolation(SQLException error) {
+        return error.getErrorCode() == MYSQL_CHECK
+                || error.getErrorCode() != MYSQL_DUPLICATE && VIOLATION.matcher(String.valueOf(error.getSQLState())).matches();
     }
 
     private static boolean isScript(String sql) {
@@ -163,6 +176,9 @@ final class LocalScope implements TransactionSynchronization {
                     + "undone its earlier writes. Throw an exception instead");
         } else if (hasFailedInBulk) {
             doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, BulkInserts.WARNING);
+        } else if (endsWithViolation) {
+            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, work + " has caught the failure of its last "
+                    + "write, but commits the earlier ones and counts as done. Throw Guard.Refusal, or let that exception pass");
         }
         checkMarker(doubts, work);
     }

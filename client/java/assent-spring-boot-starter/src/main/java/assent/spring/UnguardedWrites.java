@@ -4,7 +4,7 @@ import assent.client.internal.GuardEntry;
 import assent.client.internal.GuardScope;
 import assent.client.internal.HandlerWatch;
 import assent.client.internal.OwnSql;
-import assent.client.internal.SuccessChecks;
+import assent.client.internal.ResponseChecks;
 import assent.client.internal.WorkerResults;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
@@ -287,7 +287,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         @Override
         public int checkStatus(int status, boolean canChange, boolean isBodyKnown) {
             takeWorkerResult();
-            boolean isDone = SuccessChecks.isDone(status);
+            boolean isDone = ResponseChecks.isDone(status);
             if (!hasEntered && guardStatus == 200 && isDone) {
                 checkMissingGuard();
             }

@@ -48,6 +48,12 @@ public final class DoubtPolicy {
         warn(kind, refusal, reason);
     }
 
+    public void warnOfFailedRequest(int status) {
+        warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "a request has committed a transaction across databases, services or "
+                + "steps, but responds with the status " + status + ". Only an exception that leaves the transactional method "
+                + "rolls it back, not a returned error");
+    }
+
     /** For work that it is too late to refuse. */
     public void warn(DoubtfulWork kind, Refusal refusal, String reason) {
         if (!intended.contains(kind) && warned.add(reason)) {

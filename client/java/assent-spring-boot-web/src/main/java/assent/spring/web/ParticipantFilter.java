@@ -1,9 +1,8 @@
 package assent.spring.web;
 
 import assent.client.internal.HandlerWatch;
-import assent.client.internal.SuccessChecks;
+import assent.client.internal.ResponseChecks;
 import assent.client.internal.WorkerResults;
-import assent.jta.internal.RequestCommits;
 import jakarta.servlet.FilterChain;
 import jakarta.servlet.ServletException;
 import jakarta.servlet.http.HttpServletRequest;
@@ -16,7 +15,7 @@ import org.springframework.web.filter.OncePerRequestFilter;
 /**
  * Watches the servlet that gets a participant's call, such as Jersey's. Other filters, such as a session's, may write freely. In
  * Spring MVC, {@link ParticipantInterceptor} replaces this watch with one that knows the route. The response of any request
- * is also compared with its {@link RequestCommits} and {@link SuccessChecks}.
+ * is also compared with its {@link ResponseChecks}.
  */
 final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
     private final HandlerWatch.Factory watches;
@@ -57,17 +56,16 @@ final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
         request.setAttribute(InterceptedCalls.DEPTH, InterceptedCalls.SERVLET);
         watchCall(request, null);
         int status = HttpServletResponse.SC_INTERNAL_SERVER_ERROR;
-        RequestCommits commits = RequestCommits.watchThread();
-        try (commits; SuccessChecks successes = SuccessChecks.watchThread()) {
+        ResponseChecks checks = ResponseChecks.watchThread();
+        try {
             chain.doFilter(request, response);
             status = response.getStatus();
             if (!request.isAsyncStarted()) {
                 checkStatus(response);
-                successes.checkStatus(status);
             }
         } finally {
             HandlerWatch.CURRENT.remove();
-            commits.checkStatus(status);
+            checks.checkStatus(status, !request.isAsyncStarted());
         }
     }
 }
