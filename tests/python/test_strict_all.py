@@ -214,6 +214,17 @@ def test_a_commit_after_a_caught_error_in_one_of_two_databases(client, bank, sta
                         await attempt(statements)
             bank.check(100, before + credit * (report != "refused"))
 
+        before = second.balance(bank.account)
+        with engine.connect() as other, client.transaction(strict="all", wait=90) as tx:
+            tx.join(first.name, layer.handle)
+            tx.join(second.name, other)
+            for amount in 1, 1000, 2:  # the item that fails is rolled back in both databases
+                with contextlib.suppress(sqlalchemy.exc.IntegrityError, django.db.IntegrityError), other.begin_nested():
+                    with transaction.atomic("bank") if layer.handle == "bank" else layer.handle.begin_nested():
+                        other.exec_driver_sql(bank.sql(amount))
+                        await layer.execute(bank.sql(-amount))
+        bank.check(97, before + 3)
+
     stack.run(first, test)
     engine.dispose()
 

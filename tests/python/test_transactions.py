@@ -132,6 +132,22 @@ def test_a_lock_wait_ends_at_the_deadline(client, bank, side):
     assert execute(connection, setting) == before
 
 
+@MODES
+def test_a_commit_after_the_deadline_names_the_timeout(client, bank, mode):
+    with pytest.raises(assent.Error, match="timeout"), client.transaction(mode, timeout_ms=3000, wait=90) as tx:
+        bank.transfer(tx)
+        until(lambda: client.state(tx.xid).status != "ACTIVE" and tx._get_remaining_ms() == 1, "the deadline has passed")
+    until(lambda: [server.balance(bank.account) for server in bank.servers] == [100, 100], "it is rolled back")
+
+
+def test_ddl_in_a_branch_of_mariadb_names_its_cause(client, bank):
+    with pytest.raises(pymysql.OperationalError) as raised, client.transaction() as tx:
+        bank.transfer(tx)
+        execute(bank.connections[1], "create table never (n int)")
+    assert "run DDL outside" in str(raised.value.__notes__)
+    bank.check(100, 100)
+
+
 @pytest.mark.parametrize("side", [0, 1])
 def test_a_lock_after_the_snapshot_is_logged(client, bank, caplog, side):
     for suffix, report in (" for update", ""), ("", "logged" * side):

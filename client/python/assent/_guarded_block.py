@@ -373,7 +373,7 @@ class GuardedBlock:
         if has_work(scope) or local.driver_writes:
             if not scope.has_declared_work and any(one.kind == "write" and one.is_undone for one in scope.effects[-1]):
                 return functools.partial(warn_once, PARTLY_UNDONE)
-            if not scope.has_declared_work and ends_with_failure(scope):
+            if not (scope.has_declared_work or local.missed) and ends_with_failure(scope):
                 return functools.partial(warn_once, FAILED_LAST)
             return local.report_missed_rows if local.missed else None
         if scope.has_declared_work or local.before_commit:

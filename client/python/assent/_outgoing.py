@@ -11,6 +11,7 @@ import httpx
 
 from ._cluster import IDENTITY_HEADER
 from ._errors import Error, OutcomeUnknown
+from ._plain_requests import find_address, listed
 from ._propagation import (
     KEEPS_METHOD,
     NOT_FOUND,
@@ -253,6 +254,7 @@ class Services:
         self._urls = [parse_service(address) for address in ([addresses] if isinstance(addresses, str) else addresses)]
         if not self._urls:
             raise ValueError("no service is named")
+        listed.update(find_address(url) for url in self._urls if url.path == "/")  # a gateway has other services too
 
     async def continue_call(self, message: Message) -> ServiceCall | None:
         """For each request that a client sends for one of the application's.  One for a token does not join."""

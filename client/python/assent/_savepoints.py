@@ -10,6 +10,7 @@ release keeps it.  A savepoint of our own could not be the marker, because a rel
 """
 
 import dataclasses
+import itertools
 import re
 import secrets
 from collections.abc import Awaitable, Callable
@@ -168,16 +169,29 @@ def has_changes(block: Block, counts_undone: bool = False) -> bool:
     return any(one.kind in ("write", "step", "request") and (counts_undone or not one.is_undone) for one in effects)
 
 
+def is_kept_work(effect: Effect) -> bool:
+    return effect.kind in ("step", "request", "write") and not effect.is_undone
+
+
+def list_lone_failures(effects: list[Effect], connection: object) -> list[Effect]:
+    """Omits those whose item of work has been rolled back on another connection too."""
+    failures: list[Effect] = []
+    for _, adjacent in itertools.groupby(effects, is_kept_work):
+        item = list(adjacent)
+        if not any(one.kind == "write" and one.connection is not connection for one in item):
+            failures += [one for one in item if one.kind == "failed statement" and one.connection is connection]
+    return failures
+
+
 def check_caught_errors(block: Block) -> None:
     """A caught error has cost one member a write, while the work on another, or of a step or request, stays."""
     effects = block.effects[-1]
     for markers in block.markers[-1] if any(effect.kind == "failed statement" for effect in effects) else ():
         own = [effect for effect in effects if effect.connection is markers._owner]
-        failures = [effect for effect in own if effect.kind == "failed statement"]
+        failures = list_lone_failures(effects, markers._owner)
         has_undone_write = any(effect.kind == "write" and effect.is_undone for effect in own)
         if any(has_undone_write or not failure.may_exist for failure in failures) and any(
-            one.kind in ("step", "request", "write") and not one.is_undone and one.connection is not markers._owner
-            for one in effects
+            is_kept_work(one) and one.connection is not markers._owner for one in effects
         ):
             warn_or_refuse(block, CAUGHT.format(markers._name))
 

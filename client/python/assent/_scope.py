@@ -227,6 +227,7 @@ class Block(Scope):
         self.connections: list[object] = []  # of the drivers, which it has joined
         self.has_failed = False
         self.called_service = ""  # to which it has sent a changing request without a transaction
+        self.failure_warnings: set[str] = set()  # due if its transaction rolls back here
         self.has_routed_write = False
         self.has_declared_work = self._outer is not None and self._outer.is_deliberate  # `outside()` is in or around it
         self.outside_reads: set[str] = set()  # the words of its queries in `outside()`
@@ -239,6 +240,7 @@ class Block(Scope):
 
     def __enter__(self) -> None:
         install_hooks("._threads")
+        install_hooks("._plain_requests")
         install_hooks("._early_effects").watch_senders()
         install_hooks("._driver_writes").watch_drivers()
         install_framework_hooks()

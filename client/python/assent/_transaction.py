@@ -26,6 +26,7 @@ from ._foreign import read_error_code
 from ._handler import current_handler
 from ._local import Local, is_connector, open_local
 from ._lock_waits import branch_owners
+from ._mysql import ER_XAER_RMFAIL
 from ._psycopg_hooks import check_hidden_cursors
 from ._requests import (
     COMMITTED,
@@ -83,6 +84,10 @@ ESCAPED = (
 )
 FLUSHED = "a hook has used or changed a session that was already flushed: join that session last"
 NOTIFIED = "an AT branch runs NOTIFY, which is delivered even if the transaction rolls back: use the outbox"
+REFUSED_IN_BRANCH = (
+    "in an XA branch, the server refuses DDL, TRUNCATE, LOCK TABLES, BEGIN, COMMIT and ROLLBACK, also those of a "
+    "procedure, and any statement after a deadlock: use DELETE instead of TRUNCATE, and run DDL outside the block"
+)
 KEPT = "a table at {} has no transactions, and has kept its changes"
 HOOKS = (
     "a nested transaction cannot run hooks, such as after_commit, because it commits after its block: send a message "
@@ -455,8 +460,18 @@ class BaseTransaction:
                 await self._undo(cancellation, 0)
             raise
 
+    def _explain_failure(self, cause: BaseException) -> None:
+        for message in self._scope.failure_warnings:
+            warn_once(message)
+        if isinstance(cause, Error):
+            if cause.code == "TXN_DECIDED" and self._get_remaining_ms() == 1 and "timeout" not in cause.message:
+                cause.message += ", and its timeout has passed"
+        elif read_error_code(getattr(cause, "orig", None) or cause) == ER_XAER_RMFAIL:
+            cause.add_note(REFUSED_IN_BRANCH)
+
     async def _undo(self, cause: BaseException, wait: float) -> None:
         self._scope.has_failed = True
+        self._explain_failure(cause)
         for member in self._members:
             self._scope.abandoned += member.local.list_handles()
         try:

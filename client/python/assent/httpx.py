@@ -10,6 +10,7 @@ import httpx
 from ._blocking import call_application, resolve, run
 from ._methods import replace_method
 from ._outgoing import Message, ServiceCall, Services, check_unjoined, decode_body
+from ._plain_requests import send_intercepted
 from ._propagation import Key
 
 __all__ = ["intercept"]
@@ -59,7 +60,7 @@ def intercept(client: C, services: Sequence[str] | str | None = None, *, key: Ke
     def wrap(forward: Any, begin: Callable[[Message], Coroutine[Any, Any, ServiceCall | None]]) -> Any:
         async def send_request(request: httpx.Request, **options: Any) -> Any:
             call, send = await begin(_describe(request)), functools.partial(forward, request, **options)
-            with call or contextlib.nullcontext():
+            with call or contextlib.nullcontext(), send_intercepted():
                 response = await resolve(call_application(send))
                 error = call and await call.check(response.status_code, response.headers)
             if error:

@@ -10,6 +10,7 @@ import requests
 from ._blocking import run
 from ._methods import replace_method
 from ._outgoing import Message, ServiceCall, Services, check_unjoined, decode_body
+from ._plain_requests import send_intercepted
 from ._propagation import Key
 from ._scope import warn_once
 
@@ -62,6 +63,7 @@ def intercept(session: S, services: Sequence[str] | str, *, key: Key | None = No
     """
     listed, forward = Services(session, services, key), session.send
 
+    @send_intercepted()
     def send(request: Any, **options: Any) -> requests.Response:
         if (call := run(listed.begin_call(_describe(request)))) is None:
             check_unjoined((response := forward(request, **options)).headers)

@@ -1,0 +1,91 @@
+"""Notices the requests of HTTP clients that are not intercepted.  This module adds hooks when it is imported.
+
+urllib, urllib3 and `requests` all send through `http.client`.  The library's own requests pass none of the hooks.
+"""
+
+import contextlib
+import contextvars
+import http.client
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import httpx
+
+from ._methods import replace_method
+from ._propagation import SAFE_METHODS
+from ._scope import Block, current, is_incidental, warn_once
+
+TO_SERVICE = (
+    "a client that is not intercepted sends a request to {}, and a rollback will not undo it: use the intercepted "
+    "client, or send the request in assent.outside()"
+)
+BEFORE_FAILURE = (
+    "a transaction has sent a request to {} through a client that is not intercepted, and has then rolled back.  If "
+    "that request has changed data, use an intercepted client, a step or the outbox; otherwise send it in "
+    "assent.outside()"
+)
+
+# The hosts and ports of the services that an intercepted client lists.
+listed: set[tuple[str, int]] = set()
+is_intercepted = contextvars.ContextVar("assent_is_intercepted", default=False)
+
+
+def find_address(url: httpx.URL) -> tuple[str, int]:
+    return url.host, url.port or (443 if url.scheme == "https" else 80)
+
+
+@contextlib.contextmanager
+def send_intercepted() -> Iterator[None]:
+    previous = is_intercepted.set(True)
+    try:
+        yield
+    finally:
+        is_intercepted.reset(previous)
+
+
+def note_request(method: str | None, address: tuple[str, int], status: int) -> None:
+    """`status` is 0 without a response.  A step and a try of TCC have a callback that undoes their requests."""
+    scope = current.get()
+    if not isinstance(scope, Block) or scope.step is not None or is_intercepted.get() or 400 <= status < 500:
+        return
+    if method in (None, *SAFE_METHODS) or (scope.tx is not None and scope.tx._mode == "TCC") or is_incidental():
+        return
+    name = "{}:{}".format(*address)
+    if scope.tx is None:
+        scope.called_service = name
+    elif address in listed:
+        warn_once(TO_SERVICE.format(name))
+    else:
+        scope.failure_warnings.add(BEFORE_FAILURE.format(name))
+
+
+def get_response(original: Callable[..., Any], connection: http.client.HTTPConnection) -> Any:
+    status, method = 0, getattr(connection, "_method", None)
+    try:
+        status = (response := original(connection)).status
+        return response
+    finally:
+        note_request(method, (connection.host, connection.port), status)
+
+
+def send_request(original: Callable[..., Any], transport: object, request: httpx.Request) -> Any:
+    status = 0
+    try:
+        status = (response := original(transport, request)).status_code
+        return response
+    finally:
+        note_request(request.method, find_address(request.url), status)
+
+
+async def send_async_request(original: Callable[..., Any], transport: object, request: httpx.Request) -> Any:
+    status = 0
+    try:
+        status = (response := await original(transport, request)).status_code
+        return response
+    finally:
+        note_request(request.method, find_address(request.url), status)
+
+
+replace_method(http.client.HTTPConnection, "getresponse", get_response)
+replace_method(httpx.HTTPTransport, "handle_request", send_request)
+replace_method(httpx.AsyncHTTPTransport, "handle_async_request", send_async_request)

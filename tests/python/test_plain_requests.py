@@ -1,0 +1,79 @@
+"""A request that no rollback undoes is reported, although its client is not intercepted."""
+import asyncio
+import contextlib
+import secrets
+import urllib.request
+
+import httpx
+import pytest
+import requests
+import servers
+from stacks import expect_report
+from test_guard import UNSIGNED, make_request
+from test_propagation import KEY
+
+import assent
+import assent.httpx
+import assent.requests
+from assent import _plain_requests
+
+
+async def send_async(method, url):
+    async with httpx.AsyncClient(trust_env=False) as http:
+        await http.request(method, url)
+
+
+def send_with_urllib(method, url):
+    with contextlib.suppress(urllib.error.HTTPError):
+        urllib.request.build_opener(urllib.request.ProxyHandler({})).open(urllib.request.Request(url, b"", method=method)).close()
+
+
+SENDERS = {"httpx": lambda method, url: httpx.request(method, url, trust_env=False), "urllib": send_with_urllib,
+           "httpx_async": lambda method, url: asyncio.run(send_async(method, url)),
+           "requests": lambda method, url: requests.request(method, url, proxies={"no_proxy": "127.0.0.1"})}
+
+
+@pytest.fixture(scope="module")
+def url():
+    with servers.serve(lambda request: (int(request.target[1:]), b"")) as url:
+        yield url
+
+
+@pytest.fixture(autouse=True)
+def forget_services():
+    _plain_requests.listed.clear()
+
+
+@pytest.mark.parametrize("send", SENDERS.values(), ids=SENDERS)
+@pytest.mark.parametrize("work, report", [
+    ("failure", "logged"), ("listed", "logged"), ("server error", "logged"), ("success", ""), ("query", ""), ("refused", ""),
+    ("outside", ""), ("tcc", "")])
+def test_a_request_in_a_transaction(assent_client, url, caplog, send, work, report):
+    if work == "listed":
+        assent.httpx.intercept(httpx.Client(base_url=url), key=KEY).close()
+    with expect_report(report, "not intercepted", caplog), contextlib.suppress(KeyError):
+        with assent_client.transaction("TCC" if work == "tcc" else "XA"):
+            with assent.outside() if work == "outside" else contextlib.nullcontext():
+                send("GET" if work == "query" else "POST", f"{url}/{ {'refused': 400, 'server error': 504}.get(work, 200)}")
+            if work not in ("success", "listed"):
+                raise KeyError
+
+
+@pytest.mark.parametrize("intercept, create", [
+    (assent.httpx.intercept, httpx.Client), (assent.requests.intercept, requests.Session)])
+def test_an_intercepted_client_has_its_own_warning(assent_client, url, caplog, intercept, create):
+    with intercept(create(), [f"{url}/other"], key=KEY) as http, expect_report("", "not intercepted", caplog):
+        with contextlib.suppress(KeyError), assent_client.transaction():
+            http.post(f"{url}/200")
+            raise KeyError
+    assert "not listed" in caplog.text
+
+
+@pytest.mark.parametrize("send", SENDERS.values(), ids=SENDERS)
+@pytest.mark.parametrize("status, report", [(200, "logged"), (402, "")])
+def test_a_request_before_the_refusal_of_an_action(sqlite, url, caplog, send, status, report):
+    UNSIGNED.create_table(sqlite.connect)
+    with expect_report(report, "has sent a request to", caplog), pytest.raises(assent.Refused):
+        with UNSIGNED.enter(sqlite.connect, make_request("action", secrets.token_hex(8))):
+            send("POST", f"{url}/{status}")
+            raise assent.Refused("over the limit")
