@@ -16,6 +16,7 @@ import java.net.http.HttpResponse;
 import java.util.List;
 import java.util.Set;
 import org.junit.jupiter.api.Test;
+import org.springframework.web.client.RestTemplate;
 
 /** Requests that report success, or are ignored, although the work that their caller expects has not been done. */
 class RequiredPathsTest {
@@ -38,6 +39,22 @@ class RequiredPathsTest {
                     () -> assertEquals(List.of(400, 400), List.of(post(s.url + "/caf%C3%A9"), post(s.url + "/caf%C3%A9")))));
             assertEquals(List.of("/shop"),
                     collectWarnings("assent.spring", "An entry of", () -> post(s.url + "/run/" + store(() -> { }))));
+        }
+    }
+
+    @Test
+    void aRollbackAfterARequestOfAPlainClientIsReported() {
+        try (Service s = start("/other")) {
+            int account = Service.openAccount(POSTGRESQL);
+            Code credit = () -> s.jdbc().update("update account set balance = balance + 1 where id = ?", account);
+            for (Code plain : List.<Code>of(() -> post(s.url + "/run/" + store(credit)),
+                    () -> new RestTemplate().postForEntity(s.url + "/run/" + store(credit), null, String.class))) {
+                assertWarns(s, "is not intercepted", () -> s.run(false, plain));
+                assertWarns(s, null, () -> s.run(true, plain));
+            }
+            assertWarns(s, null, () -> s.run(false, () -> s.call(s, () -> { })));
+            assertWarns(s, null, () -> s.run(false, () -> post(s.url.replace("127.0.0.1", "localhost") + "/missing")));
+            assertEquals(8, Service.readBalance(POSTGRESQL, account));
         }
     }
 

@@ -329,6 +329,7 @@ class StepsTest {
                     () -> s.run(true, () -> s.stock.pay(account, store(() -> runInSavepoint(s, fail))))));
             if (s.database.equals(POSTGRESQL)) {
                 assertRefused("aborted", work::run);
+                assertRefused("^(?!.*set token).*aborted", () -> s.run(true, () -> s.stock.runScripted(account, store(fail), 0)));
                 return;
             }
             List<String> warnings = collectWarnings("assent.spring", "Set assent.steps", () -> {

@@ -24,6 +24,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
@@ -146,6 +147,14 @@ public final class AssentPropagation {
     public void claimRequest(Object request) {
         if (hasTransaction()) {
             requireTransaction().unclaimedRequests.remove(request);
+        }
+    }
+
+    /** Not part of the API. The thread sends a request, perhaps to a listed service. A step's compensation may undo it. */
+    public void noteAnyRequest(Supplier<Optional<String>> service) {
+        GlobalTransaction transaction = jta.activeTransaction();
+        if (transaction != null && transaction.completion.step() == null && !transaction.completion.children().awaitsAnyVote()) {
+            service.get().ifPresent(transaction.plainRequests::add);
         }
     }
 

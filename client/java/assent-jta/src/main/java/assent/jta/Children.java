@@ -108,6 +108,10 @@ final class Children {
         return unvoted.contains(header);
     }
 
+    boolean awaitsAnyVote() {
+        return !unvoted.isEmpty();
+    }
+
     void recordVote(String header) {
         unvoted.remove(header);
     }

@@ -77,6 +77,8 @@ final class GlobalTransaction implements Transaction {
     final Set<Resource> stepResources = new HashSet<>();
     /** The requests of clients that the interceptor has not got yet, each with its listed service. */
     final Map<Object, String> unclaimedRequests = new ConcurrentHashMap<>();
+    /** The listed services to which a client without the interceptor has sent a request, which may have been a lookup. */
+    final Set<String> plainRequests = ConcurrentHashMap.newKeySet();
     /** How often an outermost one of those methods has begun or ended, and whether one is running. */
     int boundaries;
     boolean isInMethod;
@@ -214,11 +216,25 @@ final class GlobalTransaction implements Transaction {
         }
     }
 
+    /** A savepoint of the writer's own may be meant to undo the write. */
+    void markWrite(Pool.Lease writer) {
+        for (Branch branch : writer.savepoints().mayExist() ? List.<Branch>of() : completion.branches()) {
+            if (branch.lease != null) {
+                branch.lease.markCall(Savepoints.Crossing.WRITE);
+            }
+        }
+    }
+
     private void reportRequests(Outcome outcome) {
         for (String service : unclaimedRequests.values()) {
             jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, Refusal.NEVER, "a request to " + service + " was never sent, or "
                     + "lacks its transaction, so that its work commits by itself. Keep AssentHttpInterceptor among the "
                     + "client's interceptors, and use no asynchronous client");
+        }
+        for (String service : outcome == Outcome.ROLLED_BACK && unclaimedRequests.isEmpty() ? plainRequests : Set.<String>of()) {
+            jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, Refusal.NEVER, "a transaction has rolled back after a request to "
+                    + service + " by a client that is not intercepted. If that has changed data, its work stays. Use a client of "
+                    + "Spring Boot's builders, and list the path in that service's assent.propagation.required");
         }
         if (completion.children().hasFailedBody() && (outcome == Outcome.COMMITTED || outcome == Outcome.VOTED)) {
             jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the body of a response has failed after its "

@@ -270,6 +270,9 @@ final class Pool {
                 tables.noteStatement(sql, result);
                 tables.noteError(error);
                 stepChecks.noteStatement(sql, error);
+                if (error == null && OwnSql.find() == null && Jdbc.startsWithWrite(sql) && Jdbc.seemsToWrite(sql, result)) {
+                    transaction.markWrite(this);
+                }
             }
         }
 
@@ -367,7 +370,7 @@ final class Pool {
 
         /** A step or a request takes effect, whatever becomes of the savepoints that the branch has now. */
         void markCall(Savepoints.Crossing kind) {
-            if (released || !savepoints.mayExist()) {
+            if (released || !savepoints.needsMark(kind)) {
                 return;
             }
             try {
@@ -385,6 +388,11 @@ final class Pool {
         private void checkSavepoints() throws SQLException {
             Savepoints.Crossing crossing = savepoints.finish();
             if (crossing == Savepoints.Crossing.NONE) {
+                return;
+            } else if (crossing == Savepoints.Crossing.WRITE) {
+                jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, "a rollback to a savepoint at "
+                        + resource.name() + " cannot undo the write to another database that followed that savepoint. Set a "
+                        + "savepoint in each database, and roll back to both");
                 return;
             }
             String call = crossing == Savepoints.Crossing.STEP ? "step" : "request to another service";

@@ -103,6 +103,11 @@ final class StepChecks {
         }
     }
 
+    /** Unless a rollback to a savepoint has followed it. */
+    boolean hasCaughtError() {
+        return caught != null;
+    }
+
     /** It follows the statement, not the vote, because a write before the lock does not rely on it. */
     private void checkReleasedLocks(Matcher target) {
         if (!target.lookingAt()) {

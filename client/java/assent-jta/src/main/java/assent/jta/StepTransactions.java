@@ -105,8 +105,9 @@ public final class StepTransactions {
         jta.registerInterposedSynchronization(new Synchronization() {
             @Override
             public void beforeCompletion() {
-                if (!jta.getRollbackOnly()) {
-                    inspector.accept(jta.activeTransaction().completion.branches().get(0).lease.tables().getChanges());
+                Pool.Lease lease = jta.getRollbackOnly() ? null : jta.activeTransaction().completion.branches().get(0).lease;
+                if (lease != null && !(lease.isPostgresql() && lease.stepChecks().hasCaughtError())) { // the commit names it
+                    inspector.accept(lease.tables().getChanges());
                 }
             }
 

@@ -142,7 +142,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         } else {
             throw new NestedTransactionNotSupportedException("JTA implementation does not support nested transactions, which "
                     + "Propagation.NESTED and jOOQ's transaction() need within another one. Use PROPAGATION_REQUIRED, call jOOQ "
-                    + "without transaction(), or set a savepoint on the connection",
+                    + "without transaction(), or set a savepoint on the connection of each database",
                     new NotSupportedException("Nested Transactions are not supported"));
         }
     }
@@ -257,6 +257,9 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             ReflectionUtils.setField(NEW_SYNCHRONIZATION, status, true);
         }
         super.prepareSynchronization(status, definition);
+        if (beans != null && status.hasTransaction() && status.isNewSynchronization()) {
+            TransactionSynchronizationManager.registerSynchronization(new UnwatchedSources(jta, beans));
+        }
         if (hidesViews && status.isNewSynchronization()) {
             TransactionSynchronizationManager.registerSynchronization(new Restoration(ending.get().views.hide()));
         }

@@ -145,6 +145,11 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
         }
     }
 
+    /** Any client, with or without this interceptor, is about to send a request. */
+    void noteAnyRequest(URI uri) {
+        propagation.noteAnyRequest(() -> findService(uri));
+    }
+
     private static String nameLoopback(String url) {
         return url.replace("//127.0.0.1:", "//localhost:");
     }

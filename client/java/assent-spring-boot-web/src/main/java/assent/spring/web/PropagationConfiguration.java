@@ -16,6 +16,7 @@ import org.springframework.context.annotation.ConditionContext;
 import org.springframework.context.annotation.Conditional;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
+import org.springframework.context.annotation.Lazy;
 import org.springframework.core.env.Environment;
 import org.springframework.core.type.AnnotatedTypeMetadata;
 
@@ -65,6 +66,13 @@ public class PropagationConfiguration {
         AssentHttpInterceptor assentHttpInterceptor(ObjectProvider<AssentJta> jta, Environment environment) {
             return new AssentHttpInterceptor(createPropagation(jta, environment),
                     bind(environment).services());
+        }
+
+        @Bean
+        @Lazy(false)
+        AutoCloseable assentPlainRequests(ObjectProvider<AssentHttpInterceptor> interceptor) {
+            AssentHttpInterceptor unique = interceptor.getIfUnique();
+            return unique == null ? null : PlainRequests.observe(unique);
         }
 
         @Configuration(proxyBeanMethods = false)
