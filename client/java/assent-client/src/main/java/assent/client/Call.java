@@ -138,8 +138,12 @@ public final class Call {
     }
 
     private static String checkId(String header, String id) {
-        if (id.isEmpty() || id.getBytes(StandardCharsets.UTF_8).length > ID_BYTES_MAX
-                || id.chars().anyMatch(c -> c < ' ' || c == 0x7f)) {
+        byte[] bytes = id.getBytes(StandardCharsets.UTF_8);
+        boolean isValid = bytes.length > 0 && bytes.length <= ID_BYTES_MAX;
+        for (byte each : bytes) {
+            isValid &= each < 0 || each >= ' ' && each != 0x7f;
+        }
+        if (!isValid) {
             throw new IllegalArgumentException(header + ": expected 1 to 128 bytes without control characters");
         }
         return id;

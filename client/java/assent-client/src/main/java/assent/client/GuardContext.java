@@ -1,7 +1,12 @@
 package assent.client;
 
+import assent.client.internal.HandlerWatch;
 import assent.client.internal.Strictness;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArraySet;
 import org.springframework.beans.factory.config.BeanFactoryPostProcessor;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
@@ -18,6 +23,21 @@ public final class GuardContext
         implements ApplicationContextInitializer<ConfigurableApplicationContext>, BeanFactoryPostProcessor {
     /** Those of the applications that are running. */
     static final Set<ConfigurableListableBeanFactory> FACTORIES = new CopyOnWriteArraySet<>();
+    /** The starters of those that have one. A search of the beans is too slow for every call. */
+    private static final Map<ConfigurableListableBeanFactory, List<HandlerWatch.Factory>> STARTERS = new ConcurrentHashMap<>();
+
+    static List<HandlerWatch.Factory> listStarters() {
+        List<HandlerWatch.Factory> all = new ArrayList<>();
+        for (ConfigurableListableBeanFactory beans : FACTORIES) {
+            List<HandlerWatch.Factory> own = STARTERS.getOrDefault(beans, List.of());
+            if (own.isEmpty()) {
+                own = beans.getBeanProvider(HandlerWatch.Factory.class).stream().toList();
+                STARTERS.replace(beans, own);
+            }
+            all.addAll(own);
+        }
+        return all;
+    }
 
     static boolean isStrict() {
         return FACTORIES.stream().flatMap(beans -> beans.getBeanProvider(Environment.class).stream())
@@ -33,7 +53,11 @@ public final class GuardContext
     @Override
     public void postProcessBeanFactory(ConfigurableListableBeanFactory beans) {
         if (beans instanceof DefaultSingletonBeanRegistry registry && FACTORIES.add(beans)) {
-            registry.registerDisposableBean(GuardContext.class.getName() + ".removal", () -> FACTORIES.remove(beans));
+            STARTERS.put(beans, List.of());
+            registry.registerDisposableBean(GuardContext.class.getName() + ".removal", () -> {
+                FACTORIES.remove(beans);
+                STARTERS.remove(beans);
+            });
         }
     }
 }

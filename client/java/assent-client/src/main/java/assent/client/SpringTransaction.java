@@ -13,7 +13,6 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.core.NestedExceptionUtils;
@@ -64,13 +63,9 @@ final class SpringTransaction {
     }
 
     static boolean passToStarter(GuardEntry entry) {
-        List<HandlerWatch.Factory> starters = findStarters().toList();
+        List<HandlerWatch.Factory> starters = GuardContext.listStarters();
         starters.forEach(starter -> starter.noteEntry(entry));
         return !starters.isEmpty();
-    }
-
-    private static Stream<HandlerWatch.Factory> findStarters() {
-        return GuardContext.FACTORIES.stream().flatMap(beans -> beans.getBeanProvider(HandlerWatch.Factory.class).stream());
     }
 
     private static <T> T runWatched(DataSource given, LocalTransaction.Work<T> work, HandlerWatch handler) throws SQLException {
@@ -169,7 +164,7 @@ final class SpringTransaction {
         try {
             Object isDirty = invoke(invoke(manager, "getDelegate"), "isDirty");
             if (Boolean.FALSE.equals(isDirty) || isDirty != null
-                    && findStarters().anyMatch(starter -> !starter.hasChangedEntities())) {
+                    && GuardContext.listStarters().stream().anyMatch(starter -> !starter.hasChangedEntities())) {
                 return;
             }
         } catch (RuntimeException e) {

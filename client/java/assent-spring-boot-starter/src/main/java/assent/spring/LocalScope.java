@@ -82,16 +82,8 @@ final class LocalScope implements TransactionSynchronization {
         used.add(connection);
         if (OwnSql.find() == OwnSql.GUARD) {
             savepoints.noteGuardStatement();
-        }
-        boolean mayFailLater = statement.getFetchSize() != 0 && !Jdbc.startsWithWrite(sql); // in a fetch, or in close()
-        Matcher harmless = CANNOT_END.matcher(sql == null ? "" : sql);
-        boolean isHarmless = harmless.lookingAt();
-        if (isHarmless && harmless.group(1) != null) {
-            noteSavepoint(harmless.group(2) != null);
-        } else if (!hasSavepoint && sql != null && (!isHarmless || mayFailLater || isScript(sql)) && writer == connection) {
-            hasSavepoint = true;
-            hasMarker = connection.getMetaData().getDatabaseProductName().matches("MariaDB|MySQL")
-                    && runSql(connection, "savepoint assent_call") == null;
+        } else if (sql != null) {
+            prepareStatement(statement, connection, sql);
         }
         try {
             Object result = execution.run();
@@ -111,6 +103,19 @@ final class LocalScope implements TransactionSynchronization {
             endsWithViolation |= connection == writer && OwnSql.find() == null && isViolation(e);
             hasFailedInBulk |= writer != null && BulkInserts.mayHaveUndoneWrites(connection, e);
             throw e;
+        }
+    }
+
+    private void prepareStatement(Statement statement, Connection connection, String sql) throws SQLException {
+        boolean mayFailLater = statement.getFetchSize() != 0 && !Jdbc.startsWithWrite(sql); // in a fetch, or in close()
+        Matcher harmless = CANNOT_END.matcher(sql);
+        boolean isHarmless = harmless.lookingAt();
+        if (isHarmless && harmless.group(1) != null) {
+            noteSavepoint(harmless.group(2) != null);
+        } else if (!hasSavepoint && (!isHarmless || mayFailLater || isScript(sql)) && writer == connection) {
+            hasSavepoint = true;
+            hasMarker = connection.getMetaData().getDatabaseProductName().matches("MariaDB|MySQL")
+                    && runSql(connection, "savepoint assent_call") == null;
         }
     }
 
