@@ -13,7 +13,6 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
 
-import assent.client.AssentException;
 import assent.client.Guard;
 import assent.client.Step;
 import assent.client.Tcc;
@@ -35,11 +34,9 @@ import jakarta.persistence.GeneratedValue;
 import jakarta.persistence.GenerationType;
 import jakarta.persistence.Id;
 import jakarta.persistence.JoinColumn;
-import jakarta.persistence.LockModeType;
 import jakarta.persistence.Table;
 import jakarta.persistence.TableGenerator;
 import jakarta.persistence.Version;
-import jakarta.transaction.RollbackException;
 import java.net.HttpURLConnection;
 import java.net.URI;
 import java.nio.ByteBuffer;
@@ -76,11 +73,9 @@ import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Nested;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.mybatis.spring.SqlSessionFactoryBean;
 import org.mybatis.spring.SqlSessionTemplate;
-import org.springframework.context.PayloadApplicationEvent;
 import org.springframework.dao.DataAccessException;
 import org.springframework.http.HttpEntity;
 import org.springframework.http.HttpHeaders;
@@ -90,14 +85,7 @@ import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.scheduling.TaskScheduler;
 import org.springframework.scheduling.config.FixedRateTask;
 import org.springframework.scheduling.config.ScheduledTaskRegistrar;
-import org.springframework.transaction.PlatformTransactionManager;
-import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.UnexpectedRollbackException;
-import org.springframework.transaction.event.TransactionPhase;
-import org.springframework.transaction.event.TransactionalApplicationListener;
-import org.springframework.transaction.support.AbstractPlatformTransactionManager;
-import org.springframework.transaction.support.DefaultTransactionDefinition;
-import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
@@ -339,6 +327,10 @@ class LibraryTest extends LibraryFixture {
 
     @Nested
     class Effects extends StepEffectChecks {
+    }
+
+    @Nested
+    class Completion extends CompletionChecks {
     }
 
     @Test
@@ -629,121 +621,5 @@ class LibraryTest extends LibraryFixture {
             assertEquals(undo.isEmpty(), StepsTest.collectWarnings("assent.client", "This may be", () ->
                     CLIENT.saga("empty").step(Step.of("grant", "", 30).compensate(undo))).toString().contains("empty URLs"));
         }
-    }
-
-    @ParameterizedTest
-    @ValueSource(strings = {"error", "late hook"})
-    void theLastCallbacksOfAJoinedRequestCanPreventItsVote(String way) {
-        assertThrows(RuntimeException.class, () -> join(() -> {
-            write.run();
-            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-                @Override
-                public void beforeCommit(boolean readOnly) {
-                    if (way.equals("error")) {
-                        throw new StackOverflowError();
-                    }
-                }
-
-                @Override
-                public void beforeCompletion() {
-                    if (way.equals("late hook")) {
-                        TransactionalApplicationListener.forPayload(TransactionPhase.AFTER_COMMIT, payload -> { })
-                                .onApplicationEvent(new PayloadApplicationEvent<>(way, way));
-                    }
-                }
-            });
-        }));
-        assertEquals(0, readBalance(POSTGRESQL, account));
-    }
-
-    @ParameterizedTest
-    @ValueSource(booleans = {false, true})
-    void aTransactionThatIsLeftOpenRollsBackWithTheOneAroundIt(boolean isStep) {
-        Code leak = () -> {
-            write.run();
-            s.context.getBean(PlatformTransactionManager.class)
-                    .getTransaction(new DefaultTransactionDefinition(TransactionDefinition.PROPAGATION_REQUIRES_NEW));
-        };
-        Consumer<Code> way = isStep ? LibraryTest::runStep : LibraryTest::join;
-        assertTrue(Service.describe(assertThrows(RuntimeException.class, () -> way.accept(leak))).contains("has not ended"));
-        way.accept(write);
-        assertEquals(1, readBalance(POSTGRESQL, account));
-    }
-
-    @Test
-    void aManagerThatKeepsTheWritesOfFailedMethodsIsReported() {
-        AbstractPlatformTransactionManager manager = s.context.getBean(AbstractPlatformTransactionManager.class);
-        manager.setGlobalRollbackOnParticipationFailure(false);
-        try {
-            assertTrue(StepsTest.collectWarnings("assent.jta", "This may be", () -> join(() -> s.run(true, write))).toString()
-                    .contains("globalRollbackOnParticipationFailure"));
-        } finally {
-            manager.setGlobalRollbackOnParticipationFailure(true);
-        }
-    }
-
-    @ParameterizedTest
-    @EnumSource(Way.class)
-    void theWritesOfAListenerAreThoseOfItsStep(Way way) {
-        s.run(false, () -> steps.run(
-                store(() -> s.context.publishEvent(new Shop.BeforeCommit(() -> s.stock.add(account, 1, way)))),
-                store(() -> add(-1))));
-        assertEquals(0, readBalance(POSTGRESQL, account));
-    }
-
-    @ParameterizedTest
-    @EnumSource(names = {"OPTIMISTIC", "OPTIMISTIC_FORCE_INCREMENT"})
-    void anOptimisticLockIsPartOfItsMethod(LockModeType mode) {
-        join(() -> s.run(true, () -> {
-            s.jdbc().execute("set local lock_timeout = 0");
-            entities.find(Ticket.class, -1L, mode);
-            write.run();
-        }));
-        assertEquals(1, readBalance(POSTGRESQL, account));
-    }
-
-    @Test
-    void aTableOfIdsIsNoSeparateWrite() {
-        Code insert = () -> s.run(true, () -> entities.persist(new Ticket()));
-        join(insert);
-        runStep(insert);
-        assertRefused("writes outside", () -> join(() -> new UnseenWriteChecks(s, s).runApart(PROPAGATION_REQUIRES_NEW, insert)));
-    }
-
-    @Test
-    void anOutermostNestedTransactionTakesPart() throws Exception {
-        Guard guard = Guard.unsigned(s.jdbc().getDataSource());
-        Consumer<Code> inGuard = work -> Shop.call(() -> guard.consumeMessage("nested",
-                Map.of("Assent-Message-Id", UUID.randomUUID().toString())::get, (connection, call) -> Shop.run(work)));
-        for (Consumer<Code> scope : List.<Consumer<Code>>of(LibraryTest::join, LibraryTest::runStep, inGuard)) {
-            scope.accept(() -> nest(() -> {
-                write.run();
-                s.stock.add(account, 1, Way.JPA);
-            }));
-            assertThrows(RuntimeException.class, () -> scope.accept(() -> assertThrows(ArithmeticException.class,
-                    () -> nest(() -> {
-                        write.run();
-                        throw new ArithmeticException();
-                    }))));
-        }
-        s.run(false, () -> steps.run(store(() -> List.of(write, write).forEach(LibraryTest::nest)),
-                store(() -> nest(() -> add(-2)))));
-        assertRefused("PROPAGATION_REQUIRED", () -> runStep(() -> nest(() -> nest(write))));
-        assertRefused("PROPAGATION_REQUIRED", () -> runStep(() -> s.run(true, () -> nest(write))));
-        assertRefused("PROPAGATION_REQUIRED", () -> s.run(true, () -> nest(write)));
-        assertEquals(6, readBalance(POSTGRESQL, account));
-    }
-
-    @Test
-    void aRollbackNamesTheFirstFailure() {
-        UnexpectedRollbackException rollback = assertThrows(UnexpectedRollbackException.class, () -> s.run(true, () -> {
-            assertThrows(ArithmeticException.class, () -> steps.run(store(() -> Math.floorDiv(1, 0)), 0));
-            for (Code later : List.<Code>of(() -> s.call(s, write), () -> steps.run(0, 0))) {
-                String message = assertThrows(AssentException.class, later::run).getMessage();
-                assertTrue(message.contains("the step script has failed"), message);
-            }
-        }));
-        assertTrue(rollback.getMessage().contains("the step script has failed"), rollback.getMessage());
-        assertTrue(rollback.getCause() instanceof RollbackException);
     }
 }
