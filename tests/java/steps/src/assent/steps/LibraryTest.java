@@ -34,6 +34,7 @@ import jakarta.persistence.GeneratedValue;
 import jakarta.persistence.GenerationType;
 import jakarta.persistence.Id;
 import jakarta.persistence.JoinColumn;
+import jakarta.persistence.LockModeType;
 import jakarta.persistence.Table;
 import jakarta.persistence.TableGenerator;
 import jakarta.persistence.Version;
@@ -73,6 +74,7 @@ import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Nested;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.mybatis.spring.SqlSessionFactoryBean;
 import org.mybatis.spring.SqlSessionTemplate;
@@ -529,9 +531,12 @@ class LibraryTest extends LibraryFixture {
         assertWarns(s, null, () -> s.run(true, () -> List.of(write, miss).forEach(Shop::run))); // a local transaction
     }
 
-    @Test
-    void aStepReportsTheLossOfAnUpdateThatHasNotCommittedYet() {
-        assertWarns(s, "that another transaction", () -> {
+    @ParameterizedTest
+    @CsvSource({"step, NONE, that another transaction", "request, NONE, a joined request overwrites",
+        "request, PESSIMISTIC_WRITE,"})
+    void theLossOfAnUpdateThatHasNotCommittedYetIsReported(String work, LockModeType lock, String warning) {
+        Code credit = () -> s.run(true, () -> entities.find(Shop.Account.class, account, lock).balance++);
+        assertWarns(s, warning, () -> {
             try (Connection rival = DriverManager.getConnection(POSTGRESQL)) {
                 rival.setAutoCommit(false);
                 rival.createStatement().execute("update account set balance = balance + 5 where id = " + account);
@@ -540,10 +545,11 @@ class LibraryTest extends LibraryFixture {
                             .queryForList("select 1 from pg_locks where not granted").isEmpty());
                     rival.commit();
                 }));
-                s.run(true, () -> steps.run(store(() -> entities.find(Shop.Account.class, account).balance++), 0));
+                Shop.run(work.equals("step") ? () -> runStep(credit) : () -> join(credit));
                 committed.join();
             }
         });
+        assertEquals(warning == null ? 12 : 2, readBalance(POSTGRESQL, account));
     }
 
     @Test

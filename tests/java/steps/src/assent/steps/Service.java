@@ -10,6 +10,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -57,8 +58,10 @@ final class Service implements AutoCloseable {
         return LAST_PORT.incrementAndGet();
     }
 
+    /** It stands for another process. The starter does not look behind the wrapper, and so does not report its use. */
     static JdbcTemplate connect(String database) {
-        return SESSIONS.computeIfAbsent(database, same -> new JdbcTemplate(new SingleConnectionDataSource(database, true)));
+        return SESSIONS.computeIfAbsent(database,
+                same -> new JdbcTemplate(new DelegatingDataSource(new SingleConnectionDataSource(database, true))));
     }
 
     /** A new account with the balance 0 in each of the databases. */

@@ -92,7 +92,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
             }
         });
         if (jta != null || hasOutbox) {
-            unguardedWrites.guardedWork().watchEntities();
+            unguardedWrites.guardedWork().watchEntities(jta);
         }
         beans.getBeanProvider(AssentClient.class).stream().findFirst().ifPresent(client -> escapes = new EscapeLog(client));
     }

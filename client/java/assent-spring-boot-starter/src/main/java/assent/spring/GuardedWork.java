@@ -6,6 +6,7 @@ import assent.client.internal.GuardEntry;
 import assent.client.internal.HandlerWatch;
 import assent.client.internal.OwnSql;
 import assent.client.internal.Slots;
+import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.DoubtPolicy.Refusal;
@@ -279,10 +280,10 @@ final class GuardedWork {
         }
     }
 
-    /** Otherwise that begins with the first guarded call. */
-    void watchEntities() {
+    /** Otherwise that begins with the first guarded call. {@code jta} may be null. */
+    void watchEntities(AssentJta jta) {
         if (HAS_ENTITIES) {
-            lostUpdates.start();
+            lostUpdates.start(jta);
         }
     }
 

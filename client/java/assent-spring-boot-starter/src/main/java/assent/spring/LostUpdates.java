@@ -1,5 +1,6 @@
 package assent.spring;
 
+import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.DoubtPolicy.Refusal;
@@ -15,8 +16,8 @@ import org.springframework.orm.jpa.AbstractEntityManagerFactoryBean;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
 
 /**
- * Reports an effect of the guard that loses a change of an entity: that of another transaction, or its own in a persistence unit
- * that does not take part. This class is loaded only if Hibernate is present.
+ * Reports an effect of the guard or a joined request that overwrites another transaction's change of an entity, and an effect
+ * that changes one in a persistence unit which does not take part. This class is loaded only if Hibernate is present.
  */
 final class LostUpdates {
     private final DoubtPolicy doubts;
@@ -26,6 +27,11 @@ final class LostUpdates {
     private final Set<Object> watchedUnits = createIdentitySet();
     private volatile boolean hasNewUnits;
     private boolean hasLateUnit;
+    /** Null without JTA. */
+    private volatile AssentJta jta;
+
+    private record RequestLoads(Set<Object> entities) {
+    }
 
     LostUpdates(DoubtPolicy doubts, Supplier<Set<Object>> unlockedLoads) {
         this.unlockedLoads = unlockedLoads;
@@ -40,7 +46,8 @@ final class LostUpdates {
     }
 
     /** If a persistence unit may still be starting in the background, only the next effect adds the listeners. */
-    synchronized void start() {
+    synchronized void start(AssentJta manager) {
+        jta = manager;
         if (!hasLateUnit) {
             addListeners();
         }
@@ -69,7 +76,7 @@ final class LostUpdates {
     private synchronized void addListeners() {
         for (EntityManagerFactory unit : newUnits) {
             if (watchedUnits.add(unit instanceof EntityManagerFactoryInfo info ? info.getNativeEntityManagerFactory() : unit)) {
-                StaleEntities.installForGuard(unit, unlockedLoads, this::report)
+                StaleEntities.installForGuard(unit, this::findUnlockedLoads, this::report)
                         .ifPresent(events -> ClearedEntities.install(events, doubts));
             }
         }
@@ -77,7 +84,25 @@ final class LostUpdates {
         hasNewUnits = false;
     }
 
+    /** The steps have a check of their own. */
+    private Set<Object> findUnlockedLoads() {
+        Set<Object> ofEffect = unlockedLoads.get();
+        if (ofEffect != null || jta == null || !jta.isActive() || !jta.isJoined() || jta.isInStep()) {
+            return ofEffect;
+        }
+        if (jta.getResource(RequestLoads.class) == null) {
+            jta.putResource(RequestLoads.class, new RequestLoads(createIdentitySet()));
+        }
+        return ((RequestLoads) jta.getResource(RequestLoads.class)).entities;
+    }
+
     private void report(String field) {
+        if (unlockedLoads.get() == null) {
+            jta.reportListedDoubt(DoubtfulWork.LOCKS, "a joined request overwrites " + field + ", which has changed since the "
+                    + "entity was loaded. Other requests commit only with their callers, which widens that race. Load it with "
+                    + "LockModeType.PESSIMISTIC_WRITE, or give it a @Version");
+            return;
+        }
         doubts.report(DoubtfulWork.LOCKS, Refusal.IF_LISTED, "an effect of the guard overwrites " + field + ", which has changed "
                 + "since the entity was loaded. Load it only within the effect, and with LockModeType.PESSIMISTIC_WRITE");
     }

@@ -100,7 +100,7 @@ final class CompensationCheck {
     /** Through a trigger on one of these tables, the step may have written any other. */
     private static boolean hasTrigger(BoundStep step, long tables) {
         return run(step, jdbc -> jdbc.queryForList("select event_object_table from information_schema.triggers where "
-                + "trigger_name not like 'assent%'", String.class)).stream()
+                + "trigger_name not like 'assent%' and trigger_name not like '%assent_at_%'", String.class)).stream()
                 .anyMatch(table -> (Changes.hashTable(table) & tables) != 0);
     }
 

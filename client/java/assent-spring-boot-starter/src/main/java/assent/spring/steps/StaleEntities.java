@@ -77,9 +77,9 @@ public final class StaleEntities {
     }
 
     /**
-     * Finds the lost updates of the guard's effects, and passes each field to {@code report}.
+     * Finds the lost updates of the guard's effects and of joined requests, and passes each field to {@code report}.
      *
-     * @param unlockedLoads the entities that were loaded before the thread's effect or without a lock; null outside an effect
+     * @param unlockedLoads the entities that were loaded before the thread's work or without a lock; null outside such work
      * @return the unit's listeners, if it is one of Hibernate
      */
     public static Optional<EventListenerRegistry> installForGuard(EntityManagerFactory factory,
