@@ -69,6 +69,17 @@ def test_an_intercepted_client_has_its_own_warning(assent_client, url, caplog, i
     assert "not listed" in caplog.text
 
 
+@pytest.mark.parametrize("op, service, is_declared, report", [
+    ("action", "", False, "logged"), ("action", "", True, ""), ("action", "/other", False, ""), ("confirm", "", False, "")])
+def test_a_guarded_action_that_calls_a_listed_service(sqlite, url, caplog, op, service, is_declared, report):
+    UNSIGNED.create_table(sqlite.connect)
+    with UNSIGNED.enter(sqlite.connect, make_request("try", (xid := secrets.token_hex(8)) + "+" * (op == "action"))):
+        pass
+    with assent.httpx.intercept(httpx.Client(), url + service, key=KEY) as http, expect_report(report, "no global", caplog):
+        with UNSIGNED.enter(sqlite.connect, make_request(op, xid)), assent.outside() if is_declared else contextlib.nullcontext():
+            http.post(f"{url}/200")
+
+
 @pytest.mark.parametrize("send", SENDERS.values(), ids=SENDERS)
 @pytest.mark.parametrize("status, report", [(200, "logged"), (402, "")])
 def test_a_request_before_the_refusal_of_an_action(sqlite, url, caplog, send, status, report):

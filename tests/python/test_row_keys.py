@@ -34,6 +34,12 @@ def hide_indirect_objects(monkeypatch):
     monkeypatch.setattr(_unseen_writes, "INDIRECT_OBJECTS", _unseen_writes.INDIRECT_OBJECTS.replace("limit 1", "limit 0"))
 
 
+def test_the_triggers_of_an_enrolled_table_are_no_indirect_objects(resources):
+    sql = _unseen_writes.INDIRECT_OBJECTS.replace("1 as assent_found", "n").replace("limit 0", "").replace("?", "'assent'")
+    assert resources[0].run("select 1 from information_schema.triggers where trigger_name like 'RI_assent%'")
+    assert [name for name, in resources[0].run(sql.format("current_schema()")) if "assent_at" in name] == []
+
+
 @for_services(*KINDS)
 def test_two_requests_may_lock_and_change_different_rows(caller, service, settings, monkeypatch, caplog):
     async def credit(alias):

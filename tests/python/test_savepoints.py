@@ -456,3 +456,22 @@ def test_a_session_that_is_never_committed(run_test, stack, caplog):
         assert caller.server.balance(caller.account + "+") == 5
 
     run_test(test)
+
+
+@pytest.mark.parametrize("path", ["/request", "/step"])
+@pytest.mark.parametrize("way, report", [
+    ("duplicate", "logged"), ("pending", "logged"), ("read", ""), ("retry", ""), ("raise", "")])
+def test_a_session_that_begins_after_a_call_and_rolls_back(assent_node, resources, caplog, path, way, report):
+    caller = Caller(SESSIONS[0], resources[0], assent_node.url)
+    binds = {Account: (caller.server.name, sqlalchemy.create_engine(caller.server.url, poolclass=sqlalchemy.NullPool))}
+    with caller.client, expect_report(report, "commits nevertheless", caplog), contextlib.suppress(KeyError):
+        with assent.sqlalchemy.begin(caller.client.transaction(strict="all"), binds) as session:
+            caller.http.post(path)
+            session.get(Account, "") if way == "read" else session.add(Account(id=caller.account, balance=0))
+            with contextlib.suppress(sqlalchemy.exc.IntegrityError):
+                session.commit() if way not in ("read", "pending") else None
+            session.rollback()
+            if way == "retry":
+                session.get(Account, caller.account).balance += 1
+            elif way == "raise":
+                raise KeyError

@@ -117,6 +117,11 @@ SENT_REQUEST = (
     "a guarded block has sent a request to {} and then failed.  Nothing undoes that request, and a repetition sends it "
     "again: use the outbox or a branch of its own, or send an idempotent request in assent.outside()"
 )
+NOT_JOINED = (
+    "a guarded action or try has sent a request to a listed service.  A guarded block is no global transaction, so no "
+    "rollback undoes that request: use a declared step or a branch of its own.  If the compensation undoes it, send it "
+    "in assent.outside()"
+)
 FAILED_HOOK = (
     "a hook of branch %r of %r has failed after the commit, and a repeated call skips that hook and the later ones: "
     "write in the block itself, or send a message for an effect that must not be lost"
@@ -331,6 +336,8 @@ class GuardedBlock:
                 elif self.expects_change and not may_have_written and has_only_counted_writes(scope, local.owner):
                     warn_once(NO_ROW)
                 check_losses(scope)
+                if scope.has_called_listed and self.is_delivered and local.parent and not self.is_message:
+                    warn_once(NOT_JOINED)
             if self._before_commit is not None and verdict == "RUN":
                 await self._before_commit()
             if handler is not None and verdict == "RUN":

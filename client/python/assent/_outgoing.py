@@ -280,6 +280,7 @@ class Services:
         if scope.tx is None and scope is not background and not isinstance(scope, Spawned):
             if isinstance(scope, Block) and message.may_write():
                 scope.called_service = message.name_service()
+                scope.has_called_listed |= any(is_within(url, service) for service in self._urls)
             if scope.tables is not None:
                 scope.tables.check_outside(message.name_service())
             return None

@@ -227,6 +227,7 @@ class Block(Scope):
         self.connections: list[object] = []  # of the drivers, which it has joined
         self.has_failed = False
         self.called_service = ""  # to which it has sent a changing request without a transaction
+        self.has_called_listed = False  # such a request would have joined a transaction
         self.failure_warnings: set[str] = set()  # due if its transaction rolls back here
         self.has_routed_write = False
         self.has_declared_work = self._outer is not None and self._outer.is_deliberate  # `outside()` is in or around it

@@ -20,13 +20,13 @@ from ._foreign import has_written, is_insert
 from ._local import check_other_connection, enlisted, find_markers, finish_results, follow_statement
 from ._methods import name_calling_module, replace_method
 from ._missed_rows import ENDED_BY_DRIVER, forget_transaction, get_outside_transaction, transactions
-from ._savepoints import Effect, Span, find_scope, record_effect
+from ._savepoints import Effect, Span, check_last_call, find_scope, record_effect
 from ._scope import Block, Scope, current, warn_once
 from ._sql_text import read_start
 from ._sqlalchemy_drops import forget_detached, watch_detached
 from ._sqlalchemy_hooks import create_server, describe_engine, end_watch, is_autocommit
 from ._sqlalchemy_hooks import find_watch as find_connection_watch
-from ._sqlalchemy_internals import has_only_given_values, listen_to_changes, listen_to_closing, renew_savepoint
+from ._sqlalchemy_internals import JOINED, has_only_given_values, listen_to_changes, listen_to_closing, renew_savepoint
 
 WATCH = "_assent_watch"  # of a SessionTransaction
 WRITERS_MAX = 8
@@ -181,6 +181,10 @@ class SessionWatch:
     def note_rollback(self, had_pending_changes: bool) -> None:
         if self.is_explicit or had_pending_changes or self._has_lost_write or self._has_failed_statement:
             self.span.abandon()
+        is_member = self.earlier_writes or JOINED in getattr(self._session(), "info", ())
+        if is_member and (had_pending_changes or self._has_lost_write or self._has_failed_statement):
+            for block in self._blocks:
+                block.final_checks[check_last_call] = functools.partial(check_last_call, block, len(block.effects[-1]))
 
     def note_exception(self) -> None:
         self.is_failing |= sys.exception() is not None and id(sys.exception()) != self._exception

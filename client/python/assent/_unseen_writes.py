@@ -57,7 +57,7 @@ INDIRECT_OBJECTS = """
         union all select trigger_schema, trigger_name from information_schema.triggers
         union all select constraint_schema, constraint_name from information_schema.referential_constraints
             where delete_rule in ('CASCADE', 'SET NULL')) as objects
-    where s = {} and left(n, 6) <> ? limit 1
+    where s = {} and left(n, 6) <> ? and position('assent_at_' in n) = 0 limit 1
 """
 TABLES = "select distinct lower(table_name) as assent_name from information_schema.tables where table_schema {}"
 # The definition is empty without the privilege SHOW VIEW.
