@@ -208,6 +208,20 @@ def test_a_compensation_that_writes_without_the_guard(sqlite, caplog, monkeypatc
         assert app.test_client().post("/undo", headers=make_request(op, "order").headers).status_code == 200
 
 
+@pytest.mark.parametrize("second, report", [("/debit", "logged"), ("/refund", "")])
+def test_one_unguarded_handler_for_an_action_and_its_compensation(sqlite, caplog, monkeypatch, second, report):
+    def write(name):
+        with sqlalchemy.create_engine(sqlite.url, poolclass=sqlalchemy.NullPool).begin() as connection:
+            connection.exec_driver_sql(f"insert into account values ('{secrets.token_hex(8)}', 0)")
+        return ""
+
+    monkeypatch.setattr(HandlerScope, "has_guarded_call", False)
+    (app := flask.Flask(__name__)).post("/<name>")(write)
+    with expect_report(report, "instead of undoing it", caplog):
+        for op, path in ("action", "/debit"), ("compensate", second):
+            assert app.test_client().post(path, headers={"Assent-Op": op, "Assent-Attempt": "0"}).status_code == 200
+
+
 @pytest.mark.parametrize("first, second, target, read, report", [
     ("action", "compensate", "/", "xid", "logged"), ("try", "cancel", "/", "xid", "logged"), ("try", "confirm", "/", "xid", ""),
     ("action", "compensate", "/", "op", ""), ("action", "compensate", "/undo", "xid", "")])

@@ -21,6 +21,7 @@ class View:
     refuses_all: bool = False  # the setting of its guard
     checked_calls: int = 20  # that remain
     has_block: bool = False
+    has_unguarded_write: bool = False  # for an action or try
 
 
 @functools.lru_cache(maxsize=1000)
@@ -55,6 +56,10 @@ class HandlerScope(Scope):
         "a compensation or cancel has written to {} without the guard, which other calls of this service enter.  It "
         "also runs if its action was refused or has not arrived, and then undoes work that was never done: enter the "
         "guard, or write in assent.outside() if the handler recognizes such calls in another way"
+    )
+    SAME_HANDLER = (
+        "one handler without the guard has written to {} for an action and for a compensation, so it may have repeated "
+        "the work instead of undoing it: enter the guard and test `call.op`, or write in assent.outside()"
     )
     is_of_handler = True
     is_open = False  # except in `watch_call()`
@@ -123,6 +128,10 @@ class HandlerScope(Scope):
                 warn_once(self.REPEATED.format(self._early_write))
             elif self.is_undoing and self.has_guarded_call:
                 warn_once(self.UNDOES.format(self._early_write))
+            elif self.is_undoing and any(view.has_unguarded_write for view in self._views):
+                warn_once(self.SAME_HANDLER.format(self._early_write))
+            for view in self._views:
+                view.has_unguarded_write |= self.may_refuse or self.is_try
 
 
 def get_handler_scope() -> HandlerScope | None:

@@ -221,6 +221,11 @@ static void native_calls_carry_everything_in_headers(void **state)
     assert_null(header(&f, "traceparent")); /* no header may be made of it */
     assert_int_equal(f.request.timeout_ms, 10000);
     call_form_close(&f);
+    w = work(SM_STYLE_NATIVE, "MESSAGE", SM_OP_ACTION);
+    w.url = bytes_of("kafka://events/orders");
+    assert_int_equal(open_form(&f, *state, &w, &why), ASSENT_OK);
+    assert_null(header(&f, "Assent-Mode"));
+    call_form_close(&f);
 }
 
 /* What a header cannot carry as it is arrives percent-encoded, and whoever reads it is told. */

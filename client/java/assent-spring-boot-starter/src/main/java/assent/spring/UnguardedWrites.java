@@ -44,6 +44,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             new GuardedWork(doubts, reason -> new SeparateWrite(DoubtfulWork.LISTENER_WRITES, reason, Refusal.IF_LISTED, null));
     /** The handlers that have entered the guard. */
     private final Set<String> guardedHandlers = ConcurrentHashMap.newKeySet();
+    /** The routes that have written for an action or try without the guard. */
+    private final Set<String> unguardedActions = ConcurrentHashMap.newKeySet();
     /** The route of a try that has written without the guard. Only a guarded cancel shows that this is a mistake. */
     private volatile String unguardedTry;
 
@@ -376,6 +378,13 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                 doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " reports success without "
                         + "having entered the guard, so it is never repeated. Cache no response, respond with an error if it "
                         + "cannot be done yet, and leave it to the guard whether there is work");
+            } else if (hasWritten && op.matches("compensate|cancel") && unguardedActions.contains(name)) {
+                doubts.warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, "the handler of " + name + " has written without the "
+                        + "guard for an action and for a " + op + ", so it may have repeated the work instead of undoing it. Use "
+                        + "Guard.handle, and test call.op()");
+            }
+            if (hasWritten && hasRoute && isAction()) {
+                unguardedActions.add(name);
             }
         }
 

@@ -135,7 +135,7 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
             FilterChain chain) throws ServletException, IOException, JoinException {
         try (JoinedSynchronizations synchronizations = new JoinedSynchronizations(joined, hooks, required.matches(request))) {
             request.setAttribute(JoinedSynchronizations.ATTRIBUTE, synchronizations);
-            chain.doFilter(new SynchronousRequest(request, joined), response);
+            chain.doFilter(new SynchronousRequest(request, response, joined), response);
             response.conclude(synchronizations);
         } finally {
             request.removeAttribute(JoinedSynchronizations.ATTRIBUTE);
@@ -187,21 +187,24 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
     private static final class SynchronousRequest extends HttpServletRequestWrapper {
         private static final String REASON = "an asynchronous handler cannot take part in the caller's transaction";
 
+        private final HttpServletResponse response;
         private final AssentPropagation.Joined joined;
 
-        SynchronousRequest(HttpServletRequest request, AssentPropagation.Joined joined) {
+        SynchronousRequest(HttpServletRequest request, HttpServletResponse response, AssentPropagation.Joined joined) {
             super(request);
+            this.response = response;
             this.joined = joined;
         }
 
         @Override
         public AsyncContext startAsync() {
             joined.recordEscape(REASON);
+            response.setHeader(AssentPropagation.REFUSAL_HEADER, REASON);
             throw new IllegalStateException(REASON);
         }
 
         @Override
-        public AsyncContext startAsync(ServletRequest request, ServletResponse response) {
+        public AsyncContext startAsync(ServletRequest request, ServletResponse given) {
             return startAsync();
         }
     }
