@@ -26,7 +26,6 @@ from ._foreign import read_error_code
 from ._handler import current_handler
 from ._local import Local, is_connector, open_local
 from ._lock_waits import branch_owners
-from ._mysql import ER_XAER_RMFAIL
 from ._psycopg_hooks import check_hidden_cursors
 from ._requests import (
     COMMITTED,
@@ -466,8 +465,9 @@ class BaseTransaction:
         if isinstance(cause, Error):
             if cause.code == "TXN_DECIDED" and self._get_remaining_ms() == 1 and "timeout" not in cause.message:
                 cause.message += ", and its timeout has passed"
-        elif read_error_code(getattr(cause, "orig", None) or cause) == ER_XAER_RMFAIL:
-            cause.add_note(REFUSED_IN_BRANCH)
+        elif any(isinstance(text, str) and "XAER_RMFAIL" in text for text in cause.args):  # also a framework's wrapper
+            with contextlib.suppress(AttributeError):  # the exception is frozen
+                cause.add_note(REFUSED_IN_BRANCH)
 
     async def _undo(self, cause: BaseException, wait: float) -> None:
         self._scope.has_failed = True

@@ -67,7 +67,7 @@ async def _check_result(serialize: Callable[..., Any], *args: Any, **options: An
 async def _note_template(solve: Callable[..., Any], **options: Any) -> Any:
     solved = await solve(**options)
     if get_handler_scope() is not None:
-        _template.set(solved.response)
+        _template.set(solved[3] if isinstance(solved, tuple) else solved.response)  # the first: in early versions
     return solved
 
 
