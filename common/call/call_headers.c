@@ -55,6 +55,8 @@ void call_headers_fill(struct call_headers *headers, const struct call_identity 
     add_header(headers, "Assent-Op", bytes_of(identity->op));
     add_header(headers, "Assent-Token", bytes_of(headers->token));
     add_header(headers, "Assent-Attempt", bytes_of(headers->attempt));
+    if (identity->mode.size > 0)
+        add_header(headers, "Assent-Mode", identity->mode);
 }
 
 void call_headers_select_signed(const struct call_headers *headers, struct signature_call *call)

@@ -7,7 +7,7 @@
 #include "common/call/signature.h"
 #include "common/codec/incarnation.h"
 
-#define CALL_HEADERS_MAX 8
+#define CALL_HEADERS_MAX 9
 /* Namespace, xid and branch together. */
 #define CALL_IDS_BYTES_MAX (ASSENT_XID_BYTES_MAX + 2 * ASSENT_NAME_BYTES_MAX)
 
@@ -17,6 +17,7 @@ struct call_identity {
     const char *op;
     uint64_t token;
     uint32_t attempt;
+    struct assent_bytes mode; /* empty: it is not sent */
 };
 
 /* The values borrow from the identity's texts and from the structure itself, which must not move. */

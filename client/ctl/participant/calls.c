@@ -196,7 +196,8 @@ static struct curl_slist *make_headers(const struct participant *participant, co
                                            .incarnation = call->branch.incarnation,
                                            .op = calls_get_op(participant, call->phase),
                                            .token = call->branch.incarnation.token + call->phase,
-                                           .attempt = call->attempt};
+                                           .attempt = call->attempt,
+                                           .mode = bytes_of(participant->tcc ? "TCC" : "SAGA")};
     struct curl_slist *list = NULL;
     struct call_headers own;
     call_headers_fill(&own, &identity);

@@ -86,6 +86,8 @@ static void put_own(struct call_form *f, const struct sm_work *work)
                                      .token = work->token,
                                      .attempt = work->attempt};
     identity.xid = sm_work_xid(work, &identity.ns);
+    if (!broker_url_parse(work->url, &(struct broker_url){0})) /* a broker's consumer cannot refuse anyway */
+        identity.mode = work->mode;
     call_headers_fill(&f->own, &identity);
     for (uint32_t i = 0; i < f->own.count; i++)
         call_form_header(f, bytes_of(f->own.header[i].name), f->own.header[i].value);
@@ -93,8 +95,6 @@ static void put_own(struct call_form *f, const struct sm_work *work)
         call_form_header(f, bytes_of("Assent-Prepared-Id"), work->prepared_id);
     if (work->action_succeeded)
         call_form_header(f, bytes_of("Assent-Action"), bytes_of("SUCCESS"));
-    if (!broker_url_parse(work->url, &(struct broker_url){0})) /* a broker's consumer cannot refuse anyway */
-        call_form_header(f, bytes_of("Assent-Mode"), work->mode);
     if (trace_parent_valid(work->traceparent)) { /* the body of the begin may say anything */
         call_form_header(f, bytes_of("traceparent"), work->traceparent);
         if (trace_state_valid(work->tracestate))
