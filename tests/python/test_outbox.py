@@ -1,5 +1,6 @@
 """Messages from inside an open transaction, and the consumer's guard."""
 import asyncio
+import concurrent.futures
 import contextlib
 import hashlib
 import json
@@ -8,6 +9,7 @@ import secrets
 import subprocess
 import sys
 
+import psycopg
 import pytest
 import servers
 import sqlalchemy
@@ -452,6 +454,30 @@ def test_a_table_is_created_although_its_view_loses_a_race(assent_client, postgr
     remove_table(assent_client, "postgresql")
     postgresql.run(f"create type assent_do_not_drop_{table.rpartition('.')[2]} as enum ()")
     assert assent_client.request("POST", "resource/postgresql/outbox/create")["table"] == table
+
+
+@pytest.mark.parametrize("method, path", [("POST", "/outbox/remove"), ("DELETE", "")])
+def test_a_claim_that_is_under_way_does_not_reopen_a_removed_table(assent_client, postgresql, method, path):
+    resource = f"resource/r{secrets.token_hex(4)}"
+    assent_client.request("PUT", resource, postgresql.resource)
+    table = assent_client.request("POST", f"{resource}/outbox/create")["table"]
+    view = f"assent_do_not_drop_{table.rpartition('.')[2]}"
+    with concurrent.futures.ThreadPoolExecutor() as pool, contextlib.closing(postgresql.connect()) as rival:
+        rival.execute(f"drop view {view}")
+        rival.commit()
+        rival.execute(f"create type {view} as enum ()")
+        claim = pool.submit(assent_client.request, "POST", f"{resource}/outbox/create")
+        until(lambda: postgresql.run("select 1 from pg_locks where not granted"), "the claim waits for the view's name")
+        removal = pool.submit(assent_client.request, method, resource + path)
+        concurrent.futures.wait([removal], timeout=0.5)  # it may overtake the claim
+        rival.rollback()
+        concurrent.futures.wait([claim])
+        removal.result()
+    assert postgresql.run("select 1 from assent_outboxes where table_name = %s", [table]) == []
+    with pytest.raises(psycopg.Error):
+        postgresql.run(f"insert into {table} (url) values ('http://receiver')")
+    if path:
+        assent_client.request("DELETE", resource)
 
 
 def test_an_account_without_the_privilege_prepares_its_messages(assent_client, resources, receiver, caplog):

@@ -97,6 +97,7 @@ static void refuse_foreign_table(struct call *c)
 static int run_statement(struct call *c, enum outbox_statement statement, const struct assent_bytes *args,
                          uint32_t n, databases_cb cb)
 {
+    c->job.claimed_resource = statement == OUTBOX_CLAIM ? c->table.stored.resource : NULL;
     c->job.request = outbox_table_run(c->node->databases, &c->table, statement, args, n, cb, c);
     return c->job.request != NULL ? ASSENT_OK : ASSENT_NOMEM;
 }
@@ -275,6 +276,13 @@ static void on_released(void *data, const struct databases_answer *answer)
         finish_call(c, ASSENT_CONFLICT, NULL, relay_describe_release(answer));
     else if (answer->no_table || c->for_all || take_response(c, answer))
         propose_registration(c);
+}
+
+static void release_table(struct relay_job *job)
+{
+    struct call *c = (struct call *)job;
+    if (!relay_defer_release(c->node->relay, c->table.stored.resource, job, release_table))
+        continue_with(c, OUTBOX_RELEASE, NULL, 0, on_released);
 }
 
 /* ---- notify and list ---- */
@@ -457,6 +465,8 @@ static int start_call(struct call *c, const struct codec_node *args, const char 
                                        on_identified, c);
         return c->job.request != NULL ? ASSENT_OK : ASSENT_NOMEM;
     case OUTBOX_CALL_REMOVE:
+        if (relay_defer_release(c->node->relay, c->table.stored.resource, &c->job, release_table))
+            return ASSENT_OK;
         return run_statement(c, OUTBOX_RELEASE, NULL, 0, on_released);
     case OUTBOX_CALL_NOTIFY:
     case OUTBOX_CALL_LIST:

@@ -147,6 +147,24 @@ void relay_stop_table(struct relay_table *t)
         free_table(t);
 }
 
+bool relay_defer_release(struct relay *relay, const char *resource, struct relay_job *job,
+                         void (*retry)(struct relay_job *job))
+{
+    enum { RETRY_MS = 10 };
+    const struct relay_table *t;
+    const struct relay_job *other;
+    bool has_claim = false;
+    LIST_FOREACH (t, &relay->tables, link)
+        has_claim |= t->claiming && t->request != NULL && strcmp(t->table.stored.resource, resource) == 0;
+    LIST_FOREACH (other, &relay->jobs, link)
+        has_claim |= other->claimed_resource != NULL && strcmp(other->claimed_resource, resource) == 0;
+    if (has_claim) {
+        job->resume = retry;
+        job->resume_ms = uv_now(relay->node->loop) + RETRY_MS;
+    }
+    return has_claim;
+}
+
 void relay_end_removal(struct relay *relay, const char *resource)
 {
     struct relay_table *t;

@@ -37,13 +37,14 @@ struct relay_table {
     bool stopped;
     bool running; /* a round is under way */
     bool claimed;
-    bool idle;    /* this round has found nothing to do */
-    bool more;    /* this round has left ready rows */
-    bool woken;   /* rows may have come since this round began */
-    bool marked;  /* rows may be submitted, waiting or held */
-    bool counted; /* the counts are 0, and no row was seen since */
-    bool doubts;  /* a change rests on something that the state lacks */
-    bool outrun;  /* the sweep has met a message that ended after `ended_us`, so it starts again */
+    bool claiming; /* `request` is a claim */
+    bool idle;     /* this round has found nothing to do */
+    bool more;     /* this round has left ready rows */
+    bool woken;    /* rows may have come since this round began */
+    bool marked;   /* rows may be submitted, waiting or held */
+    bool counted;  /* the counts are 0, and no row was seen since */
+    bool doubts;   /* a change rests on something that the state lacks */
+    bool outrun;   /* the sweep has met a message that ended after `ended_us`, so it starts again */
     /* Loop times. */
     uint64_t due_ms, active_until_ms, sweep_ms, count_ms, reported_ms;
     uint32_t pause_ms, peek_rows;
@@ -64,7 +65,8 @@ struct relay_table {
 struct relay_job {
     LIST_ENTRY(relay_job) link;
     struct databases_request *request;
-    uint64_t resume_ms; /* loop time; 0: it does not wait for one */
+    const char *claimed_resource; /* while `request` is a claim */
+    uint64_t resume_ms;           /* loop time; 0: it does not wait for one */
     void (*resume)(struct relay_job *job);
     void (*cancel)(struct relay_job *job); /* the node closes; the job is unlisted and has no request */
 };
@@ -77,6 +79,10 @@ void relay_reload(struct relay *relay);
 struct relay_table *relay_find_table(const struct relay *relay, const struct sm_outbox *stored);
 /* The table is not registered any more.  It may be freed. */
 void relay_stop_table(struct relay_table *t);
+/* A claim that is under way could reopen a table after its release.  True: there is one at the resource, and
+ * `retry` will be called if the job is listed.  No claim begins during a removal. */
+bool relay_defer_release(struct relay *relay, const char *resource, struct relay_job *job,
+                         void (*retry)(struct relay_job *job));
 /* One of `removals` has ended.  It may have retired tables of the resource that are still registered. */
 void relay_end_removal(struct relay *relay, const char *resource);
 /* Rows have come: read them soon, and poll often for a while. */

@@ -39,16 +39,31 @@ static void on_applied(struct raftlog_propose *propose, int status, struct assen
 }
 
 static void on_released(void *data, const struct databases_answer *answer);
+static void retry_release(struct relay_job *job);
 
 static int release_table(struct removal *removal, const struct sm_outbox *stored)
 {
+    struct relay *relay = removal->node->relay;
     outbox_table_init(&removal->table, stored);
-    removal->job.request = outbox_table_run(removal->node->databases, &removal->table, OUTBOX_RELEASE, NULL,
-                                            0, on_released, removal);
-    if (removal->job.request == NULL)
-        return ASSENT_NOMEM;
-    LIST_INSERT_HEAD(&removal->node->relay->jobs, &removal->job, link);
+    if (!relay_defer_release(relay, stored->resource, &removal->job, retry_release)) {
+        removal->job.request = outbox_table_run(removal->node->databases, &removal->table, OUTBOX_RELEASE,
+                                                NULL, 0, on_released, removal);
+        if (removal->job.request == NULL)
+            return ASSENT_NOMEM;
+    }
+    LIST_INSERT_HEAD(&relay->jobs, &removal->job, link);
+    relay_schedule(relay);
     return ASSENT_OK;
+}
+
+static void retry_release(struct relay_job *job)
+{
+    struct removal *removal = (struct removal *)job;
+    const struct sm_outbox stored = removal->table.stored;
+    LIST_REMOVE(job, link);
+    const int status = release_table(removal, &stored);
+    if (status != ASSENT_OK)
+        finish_removal(removal, status, bytes_of(""));
 }
 
 static int continue_removal(struct removal *removal)

@@ -51,6 +51,7 @@ static void fail_round(struct relay_table *t, const char *error)
 static void run_statement(struct relay_table *t, enum outbox_statement statement,
                           const struct assent_bytes *args, uint32_t n, databases_cb cb)
 {
+    t->claiming = statement == OUTBOX_CLAIM;
     t->request = outbox_table_run(t->relay->node->databases, &t->table, statement, args, n, cb, t);
     if (t->request == NULL)
         fail_round(t, "no memory");
