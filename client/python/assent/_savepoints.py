@@ -186,12 +186,14 @@ def list_lone_failures(effects: list[Effect], connection: object) -> list[Effect
 def check_last_call(block: Block, rollback: int) -> None:
     """A session has rolled back before the effect with the index `rollback`.  It may have begun only after a call."""
     kept = [(index, effect) for index, effect in enumerate(block.effects[-1]) if is_kept_work(effect)]
-    for index, effect in kept[-1:] if not block.has_failed else ():
-        if index < rollback and effect.kind != "write" and not effect.savepoint:
-            warn_once(
-                f"a session has rolled back after {effect.description}, which commits nevertheless: to undo that too, "
-                "let an exception leave the block.  Otherwise make the attempt in a begin_nested()"
-            )
+    if block.has_failed or not kept:
+        return
+    index, last = kept[-1]
+    if index < rollback and last.kind != "write" and not last.savepoint:
+        warn_once(
+            f"a session has rolled back after {last.description}, which commits nevertheless: to undo that too, "
+            "let an exception leave the block.  Otherwise make the attempt in a begin_nested()"
+        )
 
 
 def check_caught_errors(block: Block) -> None:

@@ -179,10 +179,10 @@ class SessionWatch:
         self.span.undo(connection)
 
     def note_rollback(self, had_pending_changes: bool) -> None:
-        if self.is_explicit or had_pending_changes or self._has_lost_write or self._has_failed_statement:
+        has_lost_work = had_pending_changes or self._has_lost_write or self._has_failed_statement
+        if self.is_explicit or has_lost_work:
             self.span.abandon()
-        is_member = self.earlier_writes or JOINED in getattr(self._session(), "info", ())
-        if is_member and (had_pending_changes or self._has_lost_write or self._has_failed_statement):
+        if has_lost_work and (self.earlier_writes or JOINED in getattr(self._session(), "info", ())):
             for block in self._blocks:
                 block.final_checks[check_last_call] = functools.partial(check_last_call, block, len(block.effects[-1]))
 
