@@ -25,7 +25,7 @@ import assent
 import assent.django
 import assent.fastapi
 import assent.testing
-from assent import _sqlalchemy
+from assent import _sqlalchemy, _step_audit
 from assent._blocking import run
 from assent._step_checks import Trial
 
@@ -268,7 +268,8 @@ def test_the_refund_of_a_declined_payment_is_logged(sqlite, caplog, was_accepted
     ("update points set n = n + 1", "select 1", "logged"), ("delete from points", "select 1", "logged"),
     ("update points set n = n + 1", "update points set n = n - 1", ""), ("insert into points values (1)", "select 1", ""),
     ("delete from points", "insert into points values (0)", "")])
-def test_a_compensation_that_leaves_a_changed_table_is_logged(sqlite, caplog, done, undone, report):
+@pytest.mark.parametrize("table", ["points", "a table other than account"], ids=["same process", "other process"])
+def test_a_compensation_that_leaves_a_changed_table_is_logged(sqlite, caplog, done, undone, report, table):
     def change(session, amount, sql):
         session.execute(sqlalchemy.text(f"update account set balance = balance + {amount}"))
         session.execute(sqlalchemy.text(sql))
@@ -278,8 +279,10 @@ def test_a_compensation_that_leaves_a_changed_table_is_logged(sqlite, caplog, do
     engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
     step = assent.Steps(engine).saga_step(compensate=lambda session: change(session, 1, undone), name="buy")(
         lambda session: change(session, -1, done))
-    with stacks.expect_report(report, "leaves points, whose rows the step has changed", caplog):
+    with stacks.expect_report(report, f"leaves {table}, whose rows the step has changed", caplog):
         run((trial := Trial()).run(step))
+        if table != "points":
+            _step_audit.own_tables.clear()
         run(trial.finish("cancel"))
 
 

@@ -3,9 +3,7 @@
 import collections
 import contextlib
 import dataclasses
-import functools
 import inspect
-import operator
 import sys
 import zlib
 from collections.abc import Iterator, Mapping
@@ -20,9 +18,13 @@ from ._scope import Block, current, warn_once, warn_or_refuse
 
 RECORDED_CALLS = 1000  # of each step with each set of tables, because a record costs a round trip
 TRACED_CALLS = 20
-TABLE_BITS = 61
-IS_RECORDED = 1 << TABLE_BITS
-HAS_HOOKS = IS_RECORDED << 1
+NAMES_MAX = 100  # of a step's tables that a process remembers
+# A token has a field for each table: its checksum, and one bit for whether the step has updated or deleted rows.
+FIELD_BITS, FIELDS = 10, 6
+FIELD_MAX = (1 << FIELD_BITS) - 1
+IS_RECORDED = 1 << FIELD_BITS * FIELDS
+HAS_MASK = IS_RECORDED << 1  # earlier releases have used the lower bits in another way
+HAS_HOOKS = IS_RECORDED << 2
 NOT_UNDONE = (
     "{} has changed no row although its step has written, but counts as done: check that its `result` names the rows.  "
     "An object has no generated key before a flush, or after bulk_create() on MySQL"
@@ -33,7 +35,6 @@ traced: collections.Counter[Declaration] = collections.Counter()
 # What this process has seen of each step: the tables of all its calls, and those of its inner steps.
 own_tables: dict[Declaration, set[str]] = collections.defaultdict(set)
 inner_tables: dict[Declaration, set[str]] = collections.defaultdict(set)
-changed_tables: dict[Declaration, set[str]] = collections.defaultdict(set)  # in which it has updated or deleted rows
 committed_branches = collections.deque[str](maxlen=4096)  # of recent steps; their names are random
 
 
@@ -51,7 +52,17 @@ class Work:
 
 
 def hash_table(table: str) -> int:
-    return 1 << zlib.crc32(table.encode(errors="replace")) % TABLE_BITS
+    return 1 + zlib.crc32(table.encode(errors="replace")) % (FIELD_MAX >> 1)
+
+
+def encode_tables(tables: Mapping[str, bool]) -> int:
+    fields = sorted(hash_table(table) << 1 | is_changed for table, is_changed in tables.items())
+    return IS_RECORDED + sum(field << FIELD_BITS * index for index, field in enumerate(fields))
+
+
+def decode_tables(token: int) -> dict[int, bool]:
+    fields = (token >> FIELD_BITS * index & FIELD_MAX for index in range(FIELDS))
+    return {field >> 1: bool(field & 1) for field in fields if field}
 
 
 async def record_tables(declaration: Declaration, call: Call, local: Local, guard_table: str) -> None:
@@ -61,14 +72,13 @@ async def record_tables(declaration: Declaration, call: Call, local: Local, guar
     more bit says that it has hooks.
     """
     tables = local.written_tables or {}
-    if len(own_tables[declaration]) + len(inner_tables[declaration]) < TABLE_BITS:
+    if len(own_tables[declaration]) + len(inner_tables[declaration]) < NAMES_MAX:
         own_tables[declaration].update(tables)
         inner_tables[declaration].update(local.inner_tables)
-        changed_tables[declaration].update(table for table, is_changed in tables.items() if is_changed)
-    is_telling = (not tables and local.has_statements) if declaration.keeps_result else bool(tables)
+    is_telling = (not tables and local.has_statements) if declaration.keeps_result else 0 < len(tables) <= FIELDS
     token = HAS_HOOKS if local.has_hooks() else 0
     if is_telling and not local.has_hidden_write and not declaration.always_compensates:
-        token = functools.reduce(operator.or_, map(hash_table, tables), token | IS_RECORDED)
+        token |= encode_tables(tables)
     if token and recorded[declaration, token] < RECORDED_CALLS:
         recorded[declaration, token] += 1
         sql = f"update {guard_table} set token = ? where xid = ? and branch = ?"
@@ -95,11 +105,14 @@ def compare_hooks(declaration: Declaration, token: int, local: Local) -> None:
 
 def compare_tables(declaration: Declaration, token: int, local: Local) -> None:
     """After a compensation.  It may well insert into a table of its own, or leave the step's audit rows."""
-    tables = (local.written_tables or {}) if token & IS_RECORDED else {}
-    is_disjoint = not any(token & hash_table(table) for table in tables)
+    if token & (IS_RECORDED | HAS_MASK) != IS_RECORDED:
+        return
+    tables, of_step = local.written_tables or {}, decode_tables(token)
+    checksums = set(map(hash_table, tables))
+    is_disjoint = checksums.isdisjoint(of_step)
     for table, is_changed in sorted(tables.items()):
         is_of_step = table in inner_tables[declaration] or (is_disjoint and table in own_tables[declaration])
-        if (is_changed or is_of_step) and not token & hash_table(table):
+        if (is_changed or is_of_step) and hash_table(table) not in of_step:
             warn_once(
                 f"the compensation of {declaration.name} changes {table}, which the step did not write: if the step "
                 "has declined, found its work done or delegated it, raise an exception or say so in its `result`.  "
@@ -107,8 +120,10 @@ def compare_tables(declaration: Declaration, token: int, local: Local) -> None:
             )
     if is_disjoint or local.has_hidden_write:  # it may undo the step in another way
         return
-    for table in changed_tables[declaration].difference(tables):
-        if token & hash_table(table):
+    names = {hash_table(table): table for table in own_tables[declaration].copy()}
+    for checksum, is_changed in of_step.items():
+        if is_changed and checksum not in checksums:
+            table = names.get(checksum, f"a table other than {' and '.join(sorted(tables))}")
             warn_once(
                 f"the compensation of {declaration.name} leaves {table}, whose rows the step has changed: undo that "
                 "too, or give it the parameter `result` if that change is meant to stay"
