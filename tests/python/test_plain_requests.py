@@ -4,6 +4,7 @@ import contextlib
 import secrets
 import urllib.request
 
+import aiohttp
 import httpx
 import pytest
 import requests
@@ -23,6 +24,11 @@ async def send_async(method, url):
         await http.request(method, url)
 
 
+async def send_with_aiohttp(method, url):
+    async with aiohttp.request(method, url):
+        pass
+
+
 def send_with_urllib(method, url):
     with contextlib.suppress(urllib.error.HTTPError):
         urllib.request.build_opener(urllib.request.ProxyHandler({})).open(urllib.request.Request(url, b"", method=method)).close()
@@ -30,6 +36,7 @@ def send_with_urllib(method, url):
 
 SENDERS = {"httpx": lambda method, url: httpx.request(method, url, trust_env=False), "urllib": send_with_urllib,
            "httpx_async": lambda method, url: asyncio.run(send_async(method, url)),
+           "aiohttp": lambda method, url: asyncio.run(send_with_aiohttp(method, url)),
            "requests": lambda method, url: requests.request(method, url, proxies={"no_proxy": "127.0.0.1"})}
 
 

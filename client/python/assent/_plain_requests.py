@@ -11,7 +11,7 @@ from typing import Any
 
 import httpx
 
-from ._methods import replace_method
+from ._methods import replace_if_imported, replace_method
 from ._propagation import SAFE_METHODS
 from ._scope import Block, current, is_incidental, warn_once
 
@@ -43,10 +43,10 @@ def send_intercepted() -> Iterator[None]:
         is_intercepted.reset(previous)
 
 
-def note_request(method: str | None, address: tuple[str, int], status: int) -> None:
-    """`status` is 0 without a response.  A step and a try of TCC have a callback that undoes their requests."""
+def note_request(method: str | None, address: tuple[str, int]) -> None:
+    """A step and a try of TCC have a callback that undoes their requests."""
     scope = current.get()
-    if not isinstance(scope, Block) or scope.step is not None or is_intercepted.get() or 400 <= status < 500:
+    if not isinstance(scope, Block) or scope.step is not None or is_intercepted.get():
         return
     if method in (None, *SAFE_METHODS) or (scope.tx is not None and scope.tx._mode == "TCC") or is_incidental():
         return
@@ -59,31 +59,44 @@ def note_request(method: str | None, address: tuple[str, int], status: int) -> N
         scope.failure_warnings.add(BEFORE_FAILURE.format(name))
 
 
-def get_response(original: Callable[..., Any], connection: http.client.HTTPConnection) -> Any:
-    status, method = 0, getattr(connection, "_method", None)
+@contextlib.contextmanager
+def watch_request(method: str | None, address: tuple[str, int]) -> Iterator[list[int]]:
+    """Add the status of the response to the list."""
+    statuses: list[int] = []
     try:
-        status = (response := original(connection)).status
-        return response
+        yield statuses
     finally:
-        note_request(method, (connection.host, connection.port), status)
+        if not any(400 <= status < 500 for status in statuses):
+            note_request(method, address)
+
+
+def get_response(original: Callable[..., Any], connection: http.client.HTTPConnection) -> Any:
+    with watch_request(getattr(connection, "_method", None), (connection.host, connection.port)) as statuses:
+        statuses.append((response := original(connection)).status)
+    return response
 
 
 def send_request(original: Callable[..., Any], transport: object, request: httpx.Request) -> Any:
-    status = 0
-    try:
-        status = (response := original(transport, request)).status_code
-        return response
-    finally:
-        note_request(request.method, find_address(request.url), status)
+    with watch_request(request.method, find_address(request.url)) as statuses:
+        statuses.append((response := original(transport, request)).status_code)
+    return response
 
 
 async def send_async_request(original: Callable[..., Any], transport: object, request: httpx.Request) -> Any:
-    status = 0
-    try:
-        status = (response := await original(transport, request)).status_code
-        return response
-    finally:
-        note_request(request.method, find_address(request.url), status)
+    with watch_request(request.method, find_address(request.url)) as statuses:
+        statuses.append((response := await original(transport, request)).status_code)
+    return response
+
+
+async def start_aiohttp_response(original: Callable[..., Any], response: Any, *args: Any, **options: Any) -> Any:
+    with watch_request(response.method, (response.url.host, response.url.port)) as statuses:
+        result = await original(response, *args, **options)
+        statuses.append(response.status)
+    return result
+
+
+def watch_aiohttp() -> None:
+    replace_if_imported("aiohttp", "ClientResponse", "start", start_aiohttp_response)
 
 
 replace_method(http.client.HTTPConnection, "getresponse", get_response)

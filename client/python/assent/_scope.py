@@ -241,7 +241,7 @@ class Block(Scope):
 
     def __enter__(self) -> None:
         install_hooks("._threads")
-        install_hooks("._plain_requests")
+        install_hooks("._plain_requests").watch_aiohttp()
         install_hooks("._early_effects").watch_senders()
         install_hooks("._driver_writes").watch_drivers()
         install_framework_hooks()
