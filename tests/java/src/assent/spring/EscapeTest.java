@@ -62,6 +62,7 @@ import org.springframework.jdbc.core.PreparedStatementCallback;
 import org.springframework.jdbc.core.StatementCallback;
 import org.springframework.jdbc.datasource.AbstractDriverBasedDataSource;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
@@ -244,6 +245,28 @@ class EscapeTest {
             runAndFail(context, declared.isEmpty() ? () -> { } : () -> addDirectly(own));
         }
         assertEquals(declared.isEmpty() ? 0 : 1, World.balance(url, account));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"false, ''", "false, wrapper", "true, ''", "true, own"})
+    void thePoolBehindAWrapperIsWatched(boolean isBean, String declared) throws Exception {
+        try (GenericApplicationContext apart = new GenericApplicationContext()) {
+            addHikari(POSTGRESQL, false, true).accept(apart);
+            apart.refresh();
+            Consumer<GenericApplicationContext> wrap = beans -> beans.registerBean("wrapper", DataSource.class,
+                    () -> new LazyConnectionDataSourceProxy((isBean ? beans : apart).getBean("own", DataSource.class)));
+            try (ConfigurableApplicationContext context = start(isBean ? wrap.andThen(addHikari(POSTGRESQL, false, true)) : wrap,
+                    "assent.strict=true", "assent.outside-datasources=" + declared)) {
+                Runnable write = () -> World.add(context.getBean("wrapper", DataSource.class), account, 1);
+                if (declared.isEmpty()) {
+                    assertRefused("bean '" + (isBean ? "own" : "wrapper") + "' commits by itself", () -> run(context, write));
+                } else {
+                    runAndFail(context, write);
+                }
+                write.run();
+            }
+        }
+        assertEquals(declared.isEmpty() ? 1 : 2, World.balance(POSTGRESQL, account));
     }
 
     @Test

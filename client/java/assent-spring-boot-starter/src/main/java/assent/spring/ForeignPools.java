@@ -15,7 +15,9 @@ import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.Collections;
 import java.util.Set;
+import java.util.WeakHashMap;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.Stream;
@@ -27,7 +29,9 @@ import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
+import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 
 /**
@@ -43,6 +47,8 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     private final UnguardedWrites unguardedWrites;
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
     private final Set<String> warnedOfQuery = ConcurrentHashMap.newKeySet();
+    /** Those that are watched already, or must not be. A bean of another scope than singleton may come and go. */
+    private final Set<DataSource> knownSources = Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
     private volatile boolean hasOutbox;
     /** Null without JTA. */
     private volatile AssentJta jta;
@@ -110,17 +116,39 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         if (bean instanceof Outbox) {
             hasOutbox = true;
         }
-        if (!(bean instanceof DataSource source) || Routes.isPool(source) || bean instanceof DelegatingDataSource
-                || properties.outsideDatasources().contains(name)) {
+        if (!(bean instanceof DataSource source)) {
             return bean;
         }
+        DataSource result = properties.outsideDatasources().contains(name) ? source : watchSource(source, name);
+        knownSources.add(result);
+        return result;
+    }
+
+    /** The target of a transaction-aware wrapper identifies its transactions, and a subclass may choose one for each call. */
+    private void watchTarget(DelegatingDataSource wrapper, String name) {
+        boolean isFixed = !(wrapper instanceof TransactionAwareDataSourceProxy)
+                && ClassUtils.getMethod(wrapper.getClass(), "getTargetDataSource").getDeclaringClass() == DelegatingDataSource.class;
+        DataSource target = isFixed ? wrapper.getTargetDataSource() : null;
+        if (target != null && !knownSources.contains(target)) {
+            wrapper.setTargetDataSource(watchSource(target, name));
+            knownSources.add(wrapper.getTargetDataSource());
+        }
+    }
+
+    private DataSource watchSource(DataSource source, String name) {
+        if (Routes.isPool(source)) {
+            return source;
+        } else if (source instanceof DelegatingDataSource wrapper) {
+            watchTarget(wrapper, name);
+            return source;
+        }
         try {
-            return createProxy(bean, name);
+            return (DataSource) createProxy(source, name);
         } catch (RuntimeException | LinkageError e) {
             LOG.log(Level.WARNING, "A write through the DataSource bean ''{0}'' commits by itself, and cannot be noticed "
                     + "within a transaction: {1}. Use a pool of assent, or list the bean in assent.outside-datasources",
                     name, e.getMessage());
-            return bean;
+            return source;
         }
     }
 
