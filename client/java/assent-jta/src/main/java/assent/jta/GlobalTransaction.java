@@ -216,15 +216,6 @@ final class GlobalTransaction implements Transaction {
         }
     }
 
-    /** A savepoint of the writer's own may be meant to undo the write. */
-    void markWrite(Pool.Lease writer) {
-        for (Branch branch : writer.savepoints().mayExist() ? List.<Branch>of() : completion.branches()) {
-            if (branch.lease != null) {
-                branch.lease.markCall(Savepoints.Crossing.WRITE);
-            }
-        }
-    }
-
     private void reportRequests(Outcome outcome) {
         for (String service : unclaimedRequests.values()) {
             jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, Refusal.NEVER, "a request to " + service + " was never sent, or "

@@ -133,6 +133,7 @@ final class Pool {
         private final Fence fence;
         private final TableWatch tables;
         private final StepChecks stepChecks;
+        private final UnlockedReads unlockedReads;
         /** Null unless the branch is at MariaDB or MySQL. */
         private final WriteWatch writeWatch;
         private final Map<String, String> evidence = new HashMap<>();
@@ -162,6 +163,7 @@ final class Pool {
             this.writeWatch = session.isMysql() ? new WriteWatch(session) : null;
             this.tables = new TableWatch(jta, session, transaction, resource, writeWatch);
             this.stepChecks = new StepChecks(jta, session, tables, transaction, resource);
+            this.unlockedReads = new UnlockedReads(jta.doubtPolicy(), session, resource, tables);
         }
 
         private void start(ConnectionWrapper borrowed) throws SQLException, SystemException {
@@ -226,6 +228,9 @@ final class Pool {
                 if (!voting && OwnSql.find() != OwnSql.GUARD) {
                     checkTenant(sql);
                     stepChecks.prepareStatement(sql);
+                    if (completion.isNested() && completion.step() == null && isKnownProduct() && OwnSql.find() == null) {
+                        unlockedReads.prepareStatement(sql);
+                    }
                 }
                 Object result = execution.run();
                 boolean hasCount = Boolean.FALSE.equals(result) && Jdbc.startsWithWrite(sql) && sql.indexOf(';') < 0;
@@ -270,8 +275,17 @@ final class Pool {
                 tables.noteStatement(sql, result);
                 tables.noteError(error);
                 stepChecks.noteStatement(sql, error);
-                if (error == null && OwnSql.find() == null && Jdbc.startsWithWrite(sql) && Jdbc.seemsToWrite(sql, result)) {
-                    transaction.markWrite(this);
+                if (error == null && OwnSql.find() == null && !savepoints.mayExist()) { // its own may be meant to undo a write
+                    markWrite(sql, result);
+                }
+            }
+        }
+
+        private void markWrite(String sql, Object result) {
+            for (Branch other : transaction.completion.branches()) {
+                if (other.lease != null && other.lease.savepoints.needsMark(Savepoints.Crossing.WRITE)
+                        && Jdbc.startsWithWrite(sql) && Jdbc.seemsToWrite(sql, result)) {
+                    other.lease.markCall(Savepoints.Crossing.WRITE);
                 }
             }
         }

@@ -27,6 +27,8 @@ final class Resource {
 
     /** What {@link TableWatch} has learned, by table. */
     final Map<String, List<Pattern>> primaryKeys = new ConcurrentHashMap<>();
+    /** What {@link UnlockedReads} has learned. */
+    final Set<String> overwrittenTables = ConcurrentHashMap.newKeySet();
     /** Those that are in use. */
     final Set<Pool.Lease> leases = ConcurrentHashMap.newKeySet();
     final TenantTables tenantTables;

@@ -136,6 +136,10 @@ final class TableWatch {
         return sql != null && MAY_CALL.matcher(sql).find();
     }
 
+    static boolean takesLock(String query) {
+        return query != null && LOCKS.matcher(query).find();
+    }
+
     static boolean isPlainInsert(String sql) {
         return sql != null && PLAIN_INSERT.matcher(sql).lookingAt();
     }
@@ -207,7 +211,7 @@ final class TableWatch {
         } else if (transaction.completion.step() == null) {
             increments.noteResult(sql, result);
         }
-        boolean takesLock = isQuery && sql != null && LOCKS.matcher(sql).find();
+        boolean takesLock = isQuery && takesLock(sql);
         transaction.countStatement(isQuery && !changes && !takesLock && transaction.completion.isNested() && sql != null
                 && !MAY_CALL.matcher(sql).find());
         hasCalledFunction = hasCalledFunction || transaction.completion.step() != null && sql != null
