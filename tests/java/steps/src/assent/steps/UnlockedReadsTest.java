@@ -14,7 +14,7 @@ import java.util.UUID;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** A joined request that reads and writes in plain SQL loses the update of a prepared transaction. */
+/** A joined request that reads without a lock misses the change of a prepared transaction. */
 class UnlockedReadsTest {
     /** MariaDB would otherwise refuse the update itself. */
     private static final String LIKE_MYSQL = "&sessionVariables=innodb_snapshot_isolation=OFF";
@@ -23,7 +23,7 @@ class UnlockedReadsTest {
 
     @ParameterizedTest
     @ValueSource(strings = {"bank-a", "bank-b"})
-    void anOverwriteBesideAPreparedChangeCausesAWarning(String resource) {
+    void aWriteThatDependsOnSuchAReadCausesAWarning(String resource) {
         String database = resource.equals("bank-a") ? POSTGRESQL : MARIADB;
         CLIENT.post("/resource/" + resource + "/test", Map.of());
         try (Service s = new Service(database, new int[] {Service.findFreePort()}, "assent.datasource-resource=" + resource,
@@ -38,9 +38,17 @@ class UnlockedReadsTest {
             }
             for (String query : List.of(READ, "SELECT a.* FROM account a WHERE id = ?")) {
                 long before = readBalance(database, account);
-                assertWarns(s, "overwrites a row of account", () -> credit(s, account, query, OVERWRITE, account));
+                assertWarns(s, "changes a row of account", () -> credit(s, account, query, OVERWRITE, account));
                 assertEquals(before + 2, readBalance(database, account));
             }
+            String debit = "update account set balance = balance - 1 where id = ?";
+            assertWarns(s, "changes a row of account", () -> credit(s, account, READ, debit, account));
+            assertWarns(s, null, () -> credit(s, account, READ, debit + " and balance > 0", other));
+            String insert = "insert into account select min(id) - ?, 0 from account";
+            assertWarns(s, null, () -> credit(s, account, READ, insert, other));
+            assertWarns(s, "inserts a row of account",
+                    () -> credit(s, account, "select count(*) from account where balance = ?", insert, other));
+            Service.connect(database).update("delete from account where id <= 0");
         }
     }
 

@@ -5,6 +5,7 @@ import assent.client.AssentException;
 import assent.jta.internal.TenantTables;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.MissingNode;
+import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -28,7 +29,8 @@ final class Resource {
     /** What {@link TableWatch} has learned, by table. */
     final Map<String, List<Pattern>> primaryKeys = new ConcurrentHashMap<>();
     /** What {@link UnlockedReads} has learned. */
-    final Set<String> overwrittenTables = ConcurrentHashMap.newKeySet();
+    final Set<String> checkedTables = ConcurrentHashMap.newKeySet();
+    final Map<String, Collection<Set<String>>> uniqueKeys = new ConcurrentHashMap<>();
     /** Those that are in use. */
     final Set<Pool.Lease> leases = ConcurrentHashMap.newKeySet();
     final TenantTables tenantTables;

@@ -3,8 +3,11 @@ package assent.jta;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.StatementWatch;
+import java.sql.Connection;
 import java.sql.PreparedStatement;
+import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.util.Collection;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
@@ -15,17 +18,18 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
- * Warns of a joined request that reads a value without a lock and then overwrites it, while another transaction is prepared.
- * A lock of the application does not protect that value, because it ends before the caller's commit. The server is asked only
- * about the tables that an earlier request has overwritten in that way.
+ * Warns of a joined request whose write depends on a read without a lock, while another transaction is prepared. No lock of the
+ * application protects that read, because it ends before the caller's commit. The server is asked only about the tables that an
+ * earlier request has changed in that way.
  */
 final class UnlockedReads {
-    private static final String PREPARED_WRITES = "select from pg_catalog.pg_locks join pg_catalog.pg_class c on c.oid = relation "
-            + "where pid is null and mode = 'RowExclusiveLock' and lower(relname) = ? "
+    private static final String PREPARED_WRITES = "select from pg_catalog.pg_locks join pg_catalog.pg_class c "
+            + "on c.oid = relation where pid is null and mode = 'RowExclusiveLock' and lower(relname) = ? "
             + "and database = (select oid from pg_catalog.pg_database where datname = current_database()) limit 1";
     private static final Pattern QUERY = Pattern.compile(Jdbc.LEADING + "select\\b");
     private static final Pattern UPDATE = Pattern.compile(Jdbc.LEADING + "update\\b.*?\\bset\\b(.*?)\\bwhere\\b(.*)");
     private static final Pattern ASSIGNMENT = Pattern.compile("\\b(\\w++)[`\"]?\\s*+=");
+    private static final Pattern DEBIT = Pattern.compile("\\b(\\w++)[`\"]?\\s*+=\\s*+\\(?(?:\\w++\\.)?[`\"]?\\1[`\"]?\\s*+-");
     private static final Pattern ALL_COLUMNS = Pattern.compile("[\\s.,]\\*\\s*(?:,|from\\b)");
     private static final int QUERIES_MAX = 100;
     /** From here to Hibernate's flush, whose entities have a check of their own. */
@@ -51,11 +55,11 @@ final class UnlockedReads {
     void prepareStatement(String sql) throws SQLException {
         String text = sql == null ? "" : sql.toLowerCase(Locale.ROOT);
         if (!QUERY.matcher(text).lookingAt()) {
-            checkUpdate(text);
+            checkWrite(text);
         } else if (TableWatch.takesLock(text)) {
             queries.clear();
         } else if (!tables.hasLocked() && !tables.hasChangedRows() && queries.size() < QUERIES_MAX && queries.add(text)) {
-            for (String table : resource.overwrittenTables) {
+            for (String table : resource.checkedTables) {
                 if (!contention.containsKey(table) && !StatementWatch.needsNeighbour(text)
                         && UnseenWrites.listWords(text).contains(table)) {
                     contention.put(table, hasPreparedWrite(table));
@@ -64,32 +68,69 @@ final class UnlockedReads {
         }
     }
 
-    private void checkUpdate(String text) {
-        Matcher update = UPDATE.matcher(text);
+    private void checkWrite(String text) throws SQLException {
         Matcher target = Jdbc.TARGET.matcher(text);
-        if (queries.isEmpty() || !update.matches() || !target.lookingAt()) {
+        if (queries.isEmpty() || !target.lookingAt()) {
             return;
         }
         String table = target.group(2);
-        List<String> columns = ASSIGNMENT.matcher(update.group(1)).results().map(found -> found.group(1)).toList();
-        List<String> words = UnseenWrites.listWords(update.group(1) + " " + update.group(2));
-        // A column that occurs again is added to, or compared with its old value, as a version is.
-        if (columns.stream().anyMatch(column -> words.indexOf(column) != words.lastIndexOf(column))
-                || queries.stream().noneMatch(query -> readsColumn(query, table, columns))
-                || Jdbc.isCalledBy(FLUSH_FRAMES, frame -> frame.getClassName().endsWith(".ActionQueue"))) {
+        boolean inserts = target.group(1) != null;
+        List<String> reads = queries.stream().filter(query -> UnseenWrites.listWords(query).contains(table)).toList();
+        if (reads.isEmpty() || !inserts && !updatesReadValue(text, reads)) {
             return;
         }
-        resource.overwrittenTables.add(table);
-        if (contention.getOrDefault(table, false)) {
-            doubts.warn(DoubtfulWork.LOCKS, DoubtPolicy.Refusal.NEVER, "a joined request overwrites a row of " + table + " at "
-                    + resource.name() + ", which it has read without a lock while another transaction was prepared. A lock of "
-                    + "the application ends before that commit. Read the row with SELECT FOR UPDATE");
+        resource.checkedTables.add(table);
+        if (contention.getOrDefault(table, false) && !(inserts && searchesUniqueKeys(table, reads))) {
+            doubts.warn(DoubtfulWork.LOCKS, DoubtPolicy.Refusal.NEVER, "a joined request " + (inserts ? "inserts" : "changes")
+                    + " a row of " + table + " at " + resource.name() + ", which it has read without a lock while another "
+                    + "transaction was prepared. A lock of the application ends before that commit. " + (inserts
+                    ? "Rely on a unique key, or first lock a row" : "Read the row with SELECT FOR UPDATE"));
         }
     }
 
-    private static boolean readsColumn(String query, String table, List<String> columns) {
-        List<String> words = UnseenWrites.listWords(query);
-        return words.contains(table) && (columns.stream().anyMatch(words::contains) || ALL_COLUMNS.matcher(query).find());
+    /** A column that occurs twice is added to, or compared with its old value, as a version is. A debit may have a limit. */
+    private static boolean updatesReadValue(String text, List<String> reads) {
+        Matcher update = UPDATE.matcher(text);
+        if (!update.matches()) {
+            return false;
+        }
+        List<String> condition = UnseenWrites.listWords(update.group(2));
+        List<String> words = UnseenWrites.listWords(update.group(1));
+        List<String> assigned = listNames(ASSIGNMENT, update.group(1));
+        List<String> columns = assigned.stream().anyMatch(column -> words.indexOf(column) != words.lastIndexOf(column))
+                ? listNames(DEBIT, update.group(1)) : assigned;
+        return assigned.stream().noneMatch(condition::contains) && !columns.isEmpty()
+                && reads.stream().anyMatch(query -> ALL_COLUMNS.matcher(query).find()
+                        || UnseenWrites.listWords(query).stream().anyMatch(columns::contains))
+                && !Jdbc.isCalledBy(FLUSH_FRAMES, frame -> frame.getClassName().endsWith(".ActionQueue"));
+    }
+
+    /** Whether each query compares all columns of a unique index, which then refuses the row that the query has missed. */
+    private boolean searchesUniqueKeys(String table, List<String> reads) throws SQLException {
+        Collection<Set<String>> keys = resource.uniqueKeys.get(table);
+        if (keys == null) {
+            Map<String, Set<String>> indexes = new HashMap<>();
+            Connection driver = session.driver;
+            try (ResultSet rows = driver.getMetaData().getIndexInfo(driver.getCatalog(), null, table, true, true)) {
+                while (rows.next()) {
+                    indexes.computeIfAbsent(rows.getString("INDEX_NAME"), same -> new HashSet<>())
+                            .add(String.valueOf(rows.getString("COLUMN_NAME")).toLowerCase(Locale.ROOT));
+                }
+            }
+            keys = indexes.values();
+            resource.uniqueKeys.put(table, keys);
+        }
+        for (String query : reads) {
+            List<String> compared = listNames(ASSIGNMENT, query.substring(Math.max(0, query.lastIndexOf("where"))));
+            if (keys.stream().noneMatch(compared::containsAll)) {
+                return false;
+            }
+        }
+        return true;
+    }
+
+    private static List<String> listNames(Pattern pattern, String text) {
+        return pattern.matcher(text).results().map(found -> found.group(1)).toList();
     }
 
     /** MariaDB and MySQL do not name the tables, and MySQL demands a privilege. */
