@@ -215,12 +215,18 @@ class EscapeTest {
             TransactionTemplate outside = new TransactionTemplate(context.getBean(PlatformTransactionManager.class));
             outside.setPropagationBehavior(TransactionDefinition.PROPAGATION_NOT_SUPPORTED);
             run(context, write);
+            runAndFail(context, () -> new TransactionTemplate(new JdbcTransactionManager(own)).executeWithoutResult(status -> {
+                World.add(own, account, 1);
+                status.setRollbackOnly();
+            }));
+            assertFalse(output.getAll().contains("has committed a write to 'own'"));
             runAndFail(context, () -> {
                 new JdbcTemplate(own).queryForList("select * from account where id = ? for update", account);
                 outside.executeWithoutResult(status -> write.run());
                 new TransactionTemplate(new JdbcTransactionManager(own)).executeWithoutResult(s -> World.add(own, account, 1));
             });
             assertFalse(FLAG.matcher(output.getAll()).find());
+            assertTrue(output.getAll().contains("has committed a write to 'own'"));
             assertTrue(output.getAll().contains("bean 'own' runs outside the transaction, and may call a function"));
             runAndFail(context, write);
             assertFlagged(output);

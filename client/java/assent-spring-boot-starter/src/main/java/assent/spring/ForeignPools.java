@@ -126,8 +126,8 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
 
     /** The target of a transaction-aware wrapper identifies its transactions, and a subclass may choose one for each call. */
     private void watchTarget(DelegatingDataSource wrapper, String name) {
-        boolean isFixed = !(wrapper instanceof TransactionAwareDataSourceProxy)
-                && ClassUtils.getMethod(wrapper.getClass(), "getTargetDataSource").getDeclaringClass() == DelegatingDataSource.class;
+        Class<?> chooser = ClassUtils.getMethod(wrapper.getClass(), "getTargetDataSource").getDeclaringClass();
+        boolean isFixed = chooser == DelegatingDataSource.class && !(wrapper instanceof TransactionAwareDataSourceProxy);
         DataSource target = isFixed ? wrapper.getTargetDataSource() : null;
         if (target != null && !knownSources.contains(target)) {
             wrapper.setTargetDataSource(watchSource(target, name));
@@ -207,7 +207,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         boolean outside = TransactionSynchronizationManager.isSynchronizationActive()
                 ? isInJta() || GuardScope.isOpen() && !isGeneratingId() : isBare && isHikari;
         boolean hasLocalManager = jta != null && jta.framework() instanceof SpringFramework spring && spring.hasLocalManager();
-        hasLocalManager |= isHikari && isInLibraryTransaction();
+        hasLocalManager |= isHikari && isInJta();
         boolean mayHaveMessages = isHikari && (hasOutbox || CallThreads.isListener());
         if (!outside && !hasLocalManager && !mayHaveMessages && !workerWrites.watchesThread() && !unguardedWrites.watchesThread()
                 || connection.isWrapperFor(Framework.Tracked.class)) {
@@ -231,15 +231,15 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         return jta != null && jta.isActive();
     }
 
-    private boolean isInLibraryTransaction() {
-        return jta != null && jta.isLibraryTransaction();
-    }
-
     /** The statement is in a transaction of a local manager. An inner guard has rows of its own. */
     void checkLocalStatement(String name, String sql) {
-        if (isInLibraryTransaction() && Jdbc.startsWithWrite(sql) && OwnSql.find() == null && !GuardScope.isOpen()
-                && !isGeneratingId()) {
+        if (!isInJta() || !Jdbc.startsWithWrite(sql) || OwnSql.find() != null || GuardScope.isOpen()) {
+            return;
+        }
+        if (jta.isLibraryTransaction() && !isGeneratingId()) {
             unguardedWrites.warnOfOtherManager(name);
+        } else if (TransactionSynchronizationManager.isSynchronizationActive() && jta.getResource(LocalWrite.class) == null) {
+            TransactionSynchronizationManager.registerSynchronization(new LocalWrite(jta, name)); // a set ignores an equal one
         }
     }
 
