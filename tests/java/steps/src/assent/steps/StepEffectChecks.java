@@ -141,7 +141,7 @@ abstract class StepEffectChecks extends LibraryFixture {
     }
 
     @Test
-    void aStepThatFailsAfterARequestIsReported() throws Exception {
+    void aRequestOfAStepThatNothingUndoesIsReported() throws Exception {
         try (Service alone = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "shop.scripts=true",
                 "assent.propagation.services=", "assent.propagation.required=")) {
             Code request = () -> alone.call(alone, () -> add(1));
@@ -151,8 +151,13 @@ abstract class StepEffectChecks extends LibraryFixture {
                 request.run();
                 Integer.parseInt("declined");
             })));
+            assertEquals(4, readBalance(POSTGRESQL, account));
+            for (Code undo : List.<Code>of(request, () -> { })) {
+                assertWarns(alone, undo == request ? null : "sends no request", () -> Service.awaitEnd(
+                        alone.run(false, () -> alone.context.getBean(Scripts.class).run(store(request), store(undo)))));
+            }
         }
-        assertEquals(4, readBalance(POSTGRESQL, account));
+        assertEquals(10, readBalance(POSTGRESQL, account));
     }
 
     /** PostgreSQL refuses a lock on it. */

@@ -6,13 +6,20 @@ import static assent.steps.Shop.store;
 import static assent.steps.StepsTest.assertRefused;
 import static assent.steps.StepsTest.collectWarnings;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.springframework.transaction.support.TransactionSynchronizationManager.registerSynchronization;
 
+import assent.client.Guard;
 import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.util.List;
+import java.util.Map;
+import java.util.UUID;
 import org.junit.jupiter.api.Test;
+import org.springframework.dao.DuplicateKeyException;
+import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.web.context.request.RequestContextHolder;
 import org.springframework.web.context.request.ServletRequestAttributes;
 
@@ -36,6 +43,54 @@ class UnguardedHandlersTest {
             }
             assertEquals(3, Service.readBalance(POSTGRESQL, account));
         }
+    }
+
+    @Test
+    void aGuardedCompensationThatLacksAnEffectOfItsActionIsReported() {
+        int account = openAccount(POSTGRESQL);
+        try (Service s = start()) {
+            Map<String, Shop.Code> effects = Map.of("", () -> { }, "sends no request", () -> s.call(s, () -> { }),
+                    "no after-commit listener", () -> registerSynchronization(new TransactionSynchronization() {
+                        @Override
+                        public void afterCommit() {
+                        }
+                    }));
+            effects.forEach((warning, effect) -> List.of(true, false).forEach(undoes -> {
+                String xid = UUID.randomUUID().toString();
+                List<String> warnings = collectWarnings("assent.spring", "This may be", () -> {
+                    callGuarded(s, xid, "action", account, effect);
+                    callGuarded(s, xid, "compensate", account, undoes ? effect : effects.get(""));
+                });
+                assertEquals(undoes || warning.isEmpty() ? List.of() : List.of(true),
+                        warnings.stream().map(each -> each.contains(warning)).toList(), warnings.toString());
+            }));
+        }
+        assertEquals(0, Service.readBalance(POSTGRESQL, account));
+    }
+
+    private static void callGuarded(Service s, String xid, String op, int account, Shop.Code effect) throws Exception {
+        Guard guard = Guard.unsigned(s.jdbc().getDataSource());
+        guard.createTable();
+        Map<String, String> headers = Map.of("Assent-Xid", xid, "Assent-Branch", "01", "Assent-Op", op);
+        int script = store(() -> assertEquals(200, guard.handle("POST", "/" + op, headers::get, null, (connection, call) -> {
+            s.jdbc().update("update account set balance = balance + ? where id = ?", op.equals("action") ? 1 : -1, account);
+            Shop.run(effect);
+        })));
+        HttpRequest.Builder request = HttpRequest.newBuilder(URI.create(s.url + "/alone/" + script));
+        headers.forEach(request::header);
+        assertEquals(200, HttpClient.newHttpClient().send(request.build(), HttpResponse.BodyHandlers.discarding()).statusCode());
+    }
+
+    @Test
+    void theCallerLearnsOfAnErrorThatItsHandlerHasCaught() {
+        int account = openAccount(POSTGRESQL);
+        try (Service s = start()) {
+            assertRefused("has caught an SQL error", () -> s.run(true, () -> s.call(s, () -> {
+                s.jdbc().update("update account set balance = 1 where id = ?", account);
+                assertThrows(DuplicateKeyException.class, () -> s.jdbc().update("insert into account values (?, 0)", account));
+            })));
+        }
+        assertEquals(0, Service.readBalance(POSTGRESQL, account));
     }
 
     @Test

@@ -27,6 +27,7 @@ import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 import org.apache.geronimo.transaction.manager.SetRollbackOnlyException;
@@ -51,6 +52,7 @@ public final class AssentPropagation {
     public static final String RAN_STEP_HEADER = "Assent-Ran-Step";
     public static final String WRITTEN_TABLES_HEADER = "Assent-Written-Tables";
     private static final int KEY_BYTES_MIN = 32;
+    private static final String FAILED_TRANSACTION = "25P02";
     private static final int UNAUTHORIZED = 401;
     private static final int NOT_FOUND = 404;
     private static final Set<Integer> REDIRECTS = Set.of(301, 302, 303, 307, 308);
@@ -640,6 +642,10 @@ public final class AssentPropagation {
         private String describe(Throwable error) {
             Throwable first = transaction.firstFailure;
             return error instanceof AssentException ? error.getMessage()
+                    : error instanceof TimeoutException ? "the caller's transaction has timed out"
+                    : error instanceof SQLException sql && FAILED_TRANSACTION.equals(sql.getSQLState())
+                            ? "the handler has caught an SQL error, after which PostgreSQL can only roll back. Let it pass, or "
+                                    + "use a savepoint; see the log of the service"
                     : error.getCause() != null ? describe(error.getCause())
                     : error instanceof SetRollbackOnlyException ? "a transactional method has failed "
                             + (first == null ? "or asked for a rollback" : "with " + first.getClass().getSimpleName())

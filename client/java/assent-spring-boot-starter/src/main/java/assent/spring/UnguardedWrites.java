@@ -1,5 +1,6 @@
 package assent.spring;
 
+import assent.client.Call;
 import assent.client.internal.GuardEntry;
 import assent.client.internal.GuardScope;
 import assent.client.internal.HandlerWatch;
@@ -12,6 +13,7 @@ import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.WriteRule;
 import assent.spring.web.SentRequests;
+import assent.spring.web.SpringInternals;
 import java.sql.SQLException;
 import java.util.Map;
 import java.util.Objects;
@@ -184,6 +186,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         private boolean mayHaveWritten;
         private Runnable flush;
         private SentRequests requests;
+        /** The call whose effect it has entered last, or null if that is skipped. */
+        private Call running;
         private boolean hasEffectReturned;
         /** Its effect runs on a connection that is watched, and has neither written apart nor sent a request. */
         private boolean isIdle;
@@ -346,6 +350,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             isIdle = isSeen && entry.runs();
             hasLocalEntry = !entry.isEffect() && !isInJta.getAsBoolean();
             hasEntered = true;
+            running = entry.runs() && entry.isEffect() ? entry.call() : null;
             if (entry.runs() && !entry.isEffect() && TransactionSynchronizationManager.isSynchronizationActive()) {
                 own = new OwnTransaction(isSeen, GuardEntry.isDelivery(entry.call()));
                 TransactionSynchronizationManager.registerSynchronization(own);
@@ -408,6 +413,12 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         public void prepareCommit(Runnable pending) {
             hasEffectReturned = true;
             isIdle &= !SentRequests.hasAny();
+            if (running != null && requests != null && isAction()) {
+                requests.recordAction(running.xid(), running.branch(), SpringInternals.hasLateCallbacks());
+            } else if (running != null && requests != null && !op.equals("confirm")) {
+                requests.checkUndoing(running.xid(), running.branch(), SpringInternals.hasLateCallbacks(), doubts,
+                        "the " + op + " at " + name);
+            }
             if ((!hasWritten || !increments.isEmpty()) && TransactionSynchronizationManager.isSynchronizationActive()) {
                 flush = pending;
                 TransactionSynchronizationManager.registerSynchronization(this);

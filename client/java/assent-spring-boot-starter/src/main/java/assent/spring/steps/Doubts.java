@@ -188,7 +188,7 @@ final class Doubts {
         }
     }
 
-    private boolean isReviewed(StepMethod step) {
+    boolean isReviewed(StepMethod step) {
         return step.listNames().stream().anyMatch(reviewed::contains);
     }
 

@@ -129,6 +129,7 @@ final class StepRunner {
                 return value;
             });
             committed.swap(attempt.branch(), method.name, true);
+            requests.recordAction(attempt.branch(), method.name, false); // it has reported its listeners already
             if (BootClasses.HAS_JPA) {
                 StepEntities.watchResult(method, result, owners, settings.beans(), jta);
             }

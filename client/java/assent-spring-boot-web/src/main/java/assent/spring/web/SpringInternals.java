@@ -152,6 +152,16 @@ public final class SpringInternals {
                 .anyMatch(name -> name.startsWith(EVENTS) || !LIBRARIES.matcher(name).lookingAt());
     }
 
+    /** Whether one of those runs after the transaction, depending on its outcome. */
+    public static boolean hasLateCallbacks() {
+        try {
+            return hasCallbacks() && TransactionSynchronizationManager.getSynchronizations().stream()
+                    .anyMatch(Hooks.resolve()::dependsOnOutcome);
+        } catch (IllegalStateException e) { // a manager has no synchronizations, or this version of Spring is unknown
+            return false;
+        }
+    }
+
     /** The first of these classes that is present, or null. */
     public static Class<?> findClass(String... names) {
         return Stream.of(names).filter(name -> ClassUtils.isPresent(name, LOADER)).findFirst()
