@@ -140,6 +140,19 @@ def test_a_success_before_the_guard(caplog, op, status, report):
         assert app.test_client().post("/", headers=make_request(op, "order").headers).status_code == status
 
 
+@pytest.mark.parametrize("status, report", [(200, "logged"), (202, ""), (409, "")])
+def test_the_first_call_of_a_handler_returns_before_its_block(connection, caplog, status, report):
+    def debit(request):
+        if not request.body:
+            return {"error": "no amount"}, status
+        with UNSIGNED.enter(connection, request):
+            return ""
+
+    (app := flask.Flask(__name__)).post("/")(assent.flask.participant(debit))
+    with expect_report(report, "without having entered the guard", caplog):
+        assert app.test_client().post("/", headers=make_request("action", "order").headers).status_code == status
+
+
 @pytest.mark.parametrize("op, status, report", [("action", 404, "logged"), ("try", 422, "logged"), ("action", 409, ""),
                                                 ("action", 429, ""), ("compensate", 404, "")])
 def test_a_status_that_only_seems_to_refuse(caplog, op, status, report):

@@ -314,6 +314,8 @@ def test_another_database_is_refused(assent_client, resources, receiver):
     outbox, copy = assent.Outbox(assent_client, "postgresql"), f"copy{secrets.token_hex(4)}"
     with open_session(mariadb) as session, pytest.raises(assent.Error, match="cannot verify"):
         outbox.send(session, receiver.url)
+    with open_session(postgresql) as session, pytest.raises(assent.Error, match=r"cannot verify|another database"):
+        assent.Outbox(assent_client, mariadb.name).send(session, receiver.url)
     postgresql.run(f"create database {copy}")
     with open_session(postgresql, dbname=copy) as session:
         with pytest.raises(assent.Error, match="cannot verify"):

@@ -9,6 +9,8 @@ import httpx
 import pytest
 import requests
 import servers
+import sqlalchemy
+from sqlalchemy import orm
 from stacks import expect_report
 from test_guard import UNSIGNED, make_request
 from test_propagation import KEY
@@ -17,6 +19,8 @@ import assent
 import assent.httpx
 import assent.requests
 from assent import _plain_requests
+from assent._blocking import run
+from assent._step_checks import Trial
 
 
 async def send_async(method, url):
@@ -95,3 +99,28 @@ def test_a_request_before_the_refusal_of_an_action(sqlite, url, caplog, send, st
         with UNSIGNED.enter(sqlite.connect, make_request("action", secrets.token_hex(8))):
             send("POST", f"{url}/{status}")
             raise assent.Refused("over the limit")
+
+
+@pytest.mark.parametrize("way, effect", [("guard", "request"), ("guard", "hook"), ("step", "request"), ("step", "unlisted")])
+@pytest.mark.parametrize("undoes, report", [(False, "logged"), (True, "")])
+def test_a_compensation_that_lacks_an_effect_of_its_action(sqlite, url, caplog, way, effect, undoes, report):
+    def change(session, has_effect):
+        session.execute(sqlalchemy.text("update account set balance = balance + 1"))
+        if has_effect and effect == "hook":
+            sqlalchemy.event.listen(session, "after_commit", lambda _: None)
+        elif has_effect:
+            with httpx.Client(trust_env=False) as http:
+                (assent.httpx.intercept(http, f"{url}/other", key=KEY) if effect == "unlisted" else http).post(f"{url}/200")
+
+    sqlite.run("insert into account values ('a', 0)")
+    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
+    xid = secrets.token_hex(8)
+    with expect_report(report, "its compensation has none" if effect == "hook" else "its compensation sends none", caplog):
+        if way == "step":
+            declare = assent.Steps(engine).saga_step(compensate=lambda session: change(session, undoes), name="change")
+            run((trial := Trial()).run(declare(lambda session: change(session, True))))
+            run(trial.finish("cancel"))
+        for op in ("action", "compensate") if way == "guard" else ():
+            with orm.Session(engine) as session, UNSIGNED.enter(session, make_request(op, xid)) as call:
+                change(session, call.op == "action" or undoes)
+    assert sqlite.run("select balance from account") == [(2,)]

@@ -64,6 +64,14 @@ SAME_WORK = (
     "a {} has the path and body of its {}, and its block has not read `call.op`, so it may have repeated the work "
     "instead of undoing it"
 )
+KEPT_REQUEST = (
+    "a step, action or try has sent a request to {}, and its compensation sends none.  If that request has changed "
+    "data, undo it too; otherwise send it in assent.outside()"
+)
+KEPT_HOOK = (
+    "a guarded action or try runs a hook such as on_commit() after its own commit, and its compensation has none, so a "
+    "write, task or mail of that hook stays: use the outbox or a confirm"
+)
 UNDONE_OPERATIONS = {"compensate": "action", "cancel": "try"}
 
 
@@ -100,6 +108,7 @@ class Recent(collections.OrderedDict[tuple[str, ...], T]):
 summary = Summary()
 entries = Recent[Entry]()
 requests = Recent[int]()  # their hashes
+effects = Recent[tuple[str, bool]]()  # of actions: a service that has got a request, and whether they have hooks
 names = Recent[tuple[str, object]]()  # by message and site, the first consumer's name and header
 entries_lock = threading.RLock()  # a log handler may enter the guard
 consumers: set[CodeType] = set()  # the functions that have entered `consume()`, or have called one that has
@@ -224,6 +233,19 @@ def compare_request(call: Call, verdict: str, target: str) -> None:
         is_other = verdict == "DUPLICATE" and requests.get(key, digest) != digest
     if is_other:
         warn_once(OTHER_REQUEST.format(call.op))
+
+
+def compare_effects(call: Call, service: str, has_hooks: bool) -> None:
+    """After a block that has run.  `service` has got a changing request that is part of no transaction, or is empty."""
+    key = call.xid, call.branch
+    with entries_lock:
+        if call.op in UNDONE_OPERATIONS.values() and (service or has_hooks):
+            effects[key] = service, has_hooks
+        called, had_hooks = effects.pop(key, ("", False)) if call.op in UNDONE_OPERATIONS else ("", False)
+    if called and not service:
+        warn_once(KEPT_REQUEST.format(called))
+    if had_hooks and not has_hooks:
+        warn_once(KEPT_HOOK)
 
 
 @contextlib.contextmanager

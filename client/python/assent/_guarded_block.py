@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 
 from ._blocking import is_blocking, shield
 from ._call import Call, make_scoped_key
-from ._call_sites import early_loads
+from ._call_sites import compare_effects, early_loads
 from ._database import ENDED, Database
 from ._enclosing import check_inner_block
 from ._errors import Error, Refused
@@ -336,8 +336,8 @@ class GuardedBlock:
                 elif self.expects_change and not may_have_written and has_only_counted_writes(scope, local.owner):
                     warn_once(NO_ROW)
                 check_losses(scope)
-                if scope.has_called_listed and self.is_delivered and local.parent and not self.is_message:
-                    warn_once(NOT_JOINED)
+                if not self.is_message:
+                    self._check_effects(scope)
             if self._before_commit is not None and verdict == "RUN":
                 await self._before_commit()
             if handler is not None and verdict == "RUN":
@@ -414,6 +414,15 @@ class GuardedBlock:
             if cause == "none" and self.is_delivered and FIRST_STATES[self._call.op] != TRIED and is_idle:
                 warn = functools.partial(warn_once, IDLE_CALLBACK.format(self._call.op))
                 warn() if handler is None else handler.doubt_success(warn)
+
+    def _check_effects(self, scope: Block) -> None:
+        """Those outside the database.  A compensation may also undo them with a message, or in `outside()`."""
+        local = self._local
+        if scope.has_called_listed and self.is_delivered and local.parent:
+            warn_once(NOT_JOINED)
+        elif not (local.undone_xid and (scope.has_declared_work or local.before_commit)):
+            has_hooks = self.is_delivered and local.has_hooks()  # a step records its own in the guard row
+            compare_effects(self._call, scope.called_service, has_hooks)
 
     def _report_idleness(self) -> None:
         if self._idleness:

@@ -328,7 +328,8 @@ current_handler: contextvars.ContextVar[Handler | None] = contextvars.ContextVar
 
 def wrap_view(view: Callable[..., Any], get_handler: Callable[[], Handler | None]) -> Callable[..., Any]:
     """Return a function of the same kind, which ends the guarded blocks of `view` according to its response."""
-    known = View()
+    names = getattr(getattr(inspect.unwrap(view), "__code__", None), "co_names", ())
+    known = View(has_block="enter" in names)  # even its first call may return before that
 
     @functools.wraps(view)
     def call(*args: Any, **options: Any) -> Any:

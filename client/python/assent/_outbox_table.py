@@ -128,7 +128,7 @@ async def query_unless(sender: Sender, sql: str, *values: object) -> Any:
 
 async def find_postgresql_owners(sender: Sender, created: str | None) -> str | None:
     """Without an error, which would end the transaction."""
-    name = f"{created.rpartition('.')[0]}.{OWNERS}" if created else OWNERS
+    name = f"{created.rpartition('.')[0]}.{OWNERS}" if created and "." in created else OWNERS
     found = await sender.query(
         "select pg_catalog.concat(cast(relnamespace as regnamespace), '.', relname), "
         "pg_catalog.has_table_privilege(oid, 'select') "

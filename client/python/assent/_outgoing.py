@@ -296,6 +296,8 @@ class Services:
                 warn_or_refuse(scope, UNLISTED, is_due=True)
             elif scope.tx is not None and any(is_alias(url, service) for service in self._urls):
                 warn_once(UNLISTED)
+            elif may_write and isinstance(scope, Block):  # of a step
+                scope.called_service = message.name_service()
             return None
         if (tx := scope.tx) is None:
             name = message.name_service()

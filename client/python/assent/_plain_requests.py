@@ -46,13 +46,13 @@ def send_intercepted() -> Iterator[None]:
 def note_request(method: str | None, address: tuple[str, int]) -> None:
     """A step and a try of TCC have a callback that undoes their requests."""
     scope = current.get()
-    if not isinstance(scope, Block) or scope.step is not None or is_intercepted.get():
-        return
-    if method in (None, *SAFE_METHODS) or (scope.tx is not None and scope.tx._mode == "TCC") or is_incidental():
+    if not isinstance(scope, Block) or is_intercepted.get() or method in (None, *SAFE_METHODS) or is_incidental():
         return
     name = "{}:{}".format(*address)
-    if scope.tx is None:
+    if scope.tx is None or scope.step is not None:
         scope.called_service = name
+    elif scope.tx._mode == "TCC":
+        return
     elif address in listed:
         warn_once(TO_SERVICE.format(name))
     else:
