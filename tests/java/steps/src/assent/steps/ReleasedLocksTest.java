@@ -29,7 +29,7 @@ class ReleasedLocksTest {
         var database = resource.equals("bank-a") ? POSTGRESQL : MARIADB;
         CLIENT.post("/resource/" + resource + "/test", Map.of());
         Service.connect(database).batchUpdate("create table trolley (id int primary key, n int)",
-                "insert into trolley values (1, 0)", "create table parcel (trolley int references trolley (id))");
+                "insert into trolley values (1, 0)", "create table trolley_item (trolley int references trolley (id))");
         try (Service s = new Service(database, new int[] {Service.findFreePort()}, "assent.datasource-resource=" + resource,
                 "shop.scripts=true")) {
             s.jta.doubtPolicy().setRefused(Set.of(DoubtfulWork.LOCKS), true);
@@ -39,7 +39,7 @@ class ReleasedLocksTest {
             Code insert = () -> s.jdbc().update("insert into trolley select max(id) + 1, 0 from trolley");
             Code refer = () -> {
                 s.jdbc().queryForList("select * from account where id = ? for update", account);
-                s.jdbc().update("insert into parcel values (1)");
+                s.jdbc().update("insert into trolley_item values (1)");
             };
             Code hold = createStep(s, account, lock);
             for (Code write : List.of(update, createStep(s, account, update))) {
@@ -54,7 +54,7 @@ class ReleasedLocksTest {
                 checkEntities(s, account);
             }
         } finally {
-            Service.connect(database).execute("drop table parcel, trolley");
+            Service.connect(database).execute("drop table trolley_item, trolley");
         }
     }
 
@@ -63,7 +63,7 @@ class ReleasedLocksTest {
                 SharedEntityManagerCreator.createSharedEntityManager(s.context.getBean(EntityManagerFactory.class));
         Code hold = () -> s.context.getBean(LibraryTest.Scripts.class).run(store(() -> {
             entities.find(Shop.Account.class, account, LockModeType.PESSIMISTIC_WRITE);
-            s.jdbc().update("insert into parcel values (1)");
+            s.jdbc().update("insert into trolley_item values (1)");
         }), 0);
         assertWarns(s, WARNING + "account",
                 () -> s.run(true, combine(hold, () -> entities.find(Shop.Account.class, account).balance++)));
