@@ -123,6 +123,10 @@ record StepResultChecks(Service s) {
     private void checkCompensations() throws Exception {
         int account = openAccount(s.database);
         Service.connect(s.database).execute("create table if not exists audit (id int)");
+        if (s.database.startsWith("jdbc:postgresql")) { // a table of AT has a trigger, and the same checksum as audit
+            Service.connect(s.database).execute("create table if not exists beside_audit (id int primary key)");
+            Service.CLIENT.post("/resource/bank-a/at/enrol", Map.of("table", "beside_audit"));
+        }
         int audit = store(() -> s.jdbc().update("insert into audit values (1)"));
         int credit = store(() -> s.stock.add(account, 1, Way.JPA));
         int debit = store(() -> {
@@ -280,6 +284,6 @@ record StepResultChecks(Service s) {
 
     private static void assertWarning(String text, Code work) {
         List<String> warnings = collectWarnings("assent.spring", "This may be", work);
-        assertTrue(warnings.size() == 1 && warnings.get(0).contains(text), warnings.toString());
+        assertTrue(warnings.size() == 1 && warnings.get(0).contains(text), text + ": " + warnings);
     }
 }

@@ -97,11 +97,11 @@ final class CompensationCheck {
         }
     }
 
-    /** Through a trigger on one of these tables, the step may have written any other. */
+    /** Through a trigger on one of these tables, the step may have written any other. Those of AT do not count. */
     private static boolean hasTrigger(BoundStep step, long tables) {
         return run(step, jdbc -> jdbc.queryForList("select event_object_table from information_schema.triggers where "
-                + "trigger_name not like 'assent%' and trigger_name not like '%assent_at_%'", String.class)).stream()
-                .anyMatch(table -> (Changes.hashTable(table) & tables) != 0);
+                + "trigger_name not like 'assent%' and coalesce(action_statement, '') not like '% assent_at.%'",
+                String.class)).stream().anyMatch(table -> (Changes.hashTable(table) & tables) != 0);
     }
 
     /** The guard row has declared PostgreSQL's fence, so these statements need not use {@code execute()}. */
