@@ -190,8 +190,17 @@ class SpringSemanticsTest {
         assertWarns(s, "Payments.lock ", () -> s.run(true, () -> s.call(s, () -> payments.runLocked(null, add))));
         assertWarns(s, "Payments.locks", () -> s.run(true, () -> s.call(s, () -> payments.runLocked("key", add))));
         assertWarns(s, "Payments.lock ", () -> s.run(true, () -> payments.runLocked(null, () -> s.call(s, add))));
+        assertWarns(s, "Payments.lock ", () -> payments.runPlain(() -> handleCall(() -> payments.runLocked(null, add))));
+        assertWarns(s, null, () -> payments.runLocked(null, () -> handleCall(() -> payments.runPlain(add))));
         assertWarns(s, null, () -> payments.runLocked(null, () -> s.run(true, () -> s.call(s, add))));
         assertWarns(s, null, () -> payments.runLocked(null, () -> s.run(true, () -> payments.runPlain(() -> s.call(s, add)))));
+    }
+
+    private static void handleCall(Code effect) throws Exception {
+        Guard guard = Guard.unsigned(s.jdbc().getDataSource());
+        guard.createTable();
+        Map<String, String> headers = Map.of("Assent-Xid", "" + UUID.randomUUID(), "Assent-Branch", "01", "Assent-Op", "action");
+        assertEquals(200, guard.handle("POST", "/", headers::get, null, (connection, call) -> Shop.run(effect)));
     }
 
     @Test

@@ -2,16 +2,16 @@ package assent.spring;
 
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy.Refusal;
 import java.lang.management.ManagementFactory;
 import java.lang.management.MonitorInfo;
 import java.lang.management.ThreadInfo;
 import java.lang.reflect.Field;
-import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashSet;
-import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.TreeMap;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
@@ -77,9 +77,16 @@ final class MonitorCheck {
         }
         Set<String> classes = new HashSet<>();
         Arrays.stream(stack, 0, owner).forEach(frame -> classes.add(frame.getClassName()));
-        // These may have taken their locks before the transaction.
-        Arrays.stream(stack, owner, stack.length).forEach(frame -> classes.remove(frame.getClassName()));
-        listHeldLocks(classes).forEach(field -> report(name, jta::reportListedDoubt, "the lock in " + field));
+        Set<String> enclosing = new HashSet<>();
+        Arrays.stream(stack, owner, stack.length).map(StackTraceElement::getClassName).filter(classes::remove)
+                .forEach(enclosing::add);
+        listHeldLocks(classes).keySet().forEach(field -> report(name, jta::reportListedDoubt, "the lock in " + field));
+        // These may have taken their locks before the transaction, and then still hold them at its commit.
+        listHeldLocks(enclosing).forEach((field, lock) -> jta.checkAtCommit(() -> {
+            if (!isHeld(lock)) {
+                report(name, (kind, reason) -> jta.doubtPolicy().warn(kind, Refusal.NEVER, reason), "the lock in " + field);
+            }
+        }));
     }
 
     private void report(String name, BiConsumer<DoubtfulWork, String> reporter, String lock) {
@@ -91,16 +98,16 @@ final class MonitorCheck {
     }
 
     /** The JVM would walk its entire heap to list a thread's locks, so this reads the fields of the beans of these classes. */
-    private List<String> listHeldLocks(Set<String> classes) {
-        List<String> fields = new ArrayList<>();
-        for (String name : beans == null ? new String[0] : beans.getBeanDefinitionNames()) {
+    private Map<String, Object> listHeldLocks(Set<String> classes) {
+        Map<String, Object> fields = new TreeMap<>();
+        for (String name : beans == null || classes.isEmpty() ? new String[0] : beans.getBeanDefinitionNames()) {
             Object found = beans.containsSingleton(name) ? beans.getSingleton(name) : null; // it takes no lock
             Object target = AopProxyUtils.getSingletonTarget(found);
             Object bean = target != null ? target : found;
             if (bean != null && classes.contains(bean.getClass().getName())) {
                 ReflectionUtils.doWithFields(bean.getClass(), field -> {
                     if (isHeld(field.get(bean))) {
-                        fields.add(field.getDeclaringClass().getName() + "." + field.getName());
+                        fields.put(field.getDeclaringClass().getName() + "." + field.getName(), field.get(bean));
                     }
                 }, MonitorCheck::mayHaveLock);
             }
