@@ -435,7 +435,8 @@ def test_an_insert_that_follows_a_check_during_another_transactions_insert(calle
     ("* from account where id = '{}'", "(account.balance-1) where", "logged"),
     ("balance from account where id = '{}' for update", "balance - 1 where", ""),
     ("balance from account where id = '{}'", "balance - 1 where balance > 0 and", ""),
-    ("balance from account where id = '{}'", "balance + 1 where", ""),
+    ("balance from account where id = '{}'", "balance + 1 where", "logged"),
+    ("id, balance from account where id = '{}'", "balance + 1 where", ""),
     ("count(*) from account where id = '{}'", "balance - 1 where", "")])
 def test_a_debit_that_follows_a_check_during_another_transactions_change(caller, service, caplog, read, change, report):
     def withdraw(_):

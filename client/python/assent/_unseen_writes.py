@@ -128,8 +128,9 @@ CHECKED_INSERT = (
     "had committed.  A lock of the application ends before that commit: rely on a unique key, or first lock a row"
 )
 CHECKED_DEBIT = (
-    "a joined request{} subtracts from {} at {}, which it has read without a lock while another transaction was "
-    "prepared.  A lock of the application ends before that commit: check the limit in the UPDATE, or first lock the row"
+    "a joined request{} adds to or subtracts from {} at {}, which it has read without a lock while another transaction "
+    "was prepared.  A lock of the application ends before that commit: check the limit in the UPDATE, or first lock "
+    "the row"
 )
 EARLY_LISTENER = (
     "the listener {} has run when the request joined, before its handler and any inner middleware, so it has not seen "
@@ -572,12 +573,16 @@ class TableUsage:
                 warn_once(CHECKED_DEBIT.format(name_site(), table, resource) + DECLARATION)
 
     def _is_checked_debit(self, text: str) -> bool:
-        """Whether the statement subtracts from a column that was read, and has no condition on it."""
+        """Whether the statement subtracts from a column that was read, and has no condition on it.
+
+        An addition may have a limit too, but counts only after a query of one column.
+        """
         changes, condition = split_condition(text)
         if self.locks is None or self.locks.has_locked:
             return False
+        single = {word for read in self._reads if "," not in read for word in WORD.findall(read.partition(" from")[0])}
         return any(
-            changes[found.end() :].lstrip('`" ').startswith("-")
+            changes[found.end() :].lstrip('`" ').startswith(("-", "+") if found[1] in single else "-")
             and found[1] not in WORD.findall(condition)
             and (found[1] in self._checks or any(read.startswith("select *") for read in self._reads))
             for found in INCREMENT.finditer(changes)

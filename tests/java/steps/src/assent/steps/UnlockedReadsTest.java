@@ -19,6 +19,7 @@ class UnlockedReadsTest {
     /** MariaDB would otherwise refuse the update itself. */
     private static final String LIKE_MYSQL = "&sessionVariables=innodb_snapshot_isolation=OFF";
     private static final String READ = "select balance from account where id = ?";
+    private static final String CREDIT = "update account set balance = balance + 1 where id = ?";
     private static final String OVERWRITE = "update account set balance = %d + 1 where id = ?";
 
     @ParameterizedTest
@@ -32,7 +33,7 @@ class UnlockedReadsTest {
             int other = openAccount(database);
             assertWarns(s, null, () -> credit(s, account, READ, OVERWRITE, 0));
             for (List<String> form : List.of(List.of(READ + " for update", OVERWRITE),
-                    List.of(READ, "update account set balance = balance + 1 where id = ?"),
+                    List.of("select id, balance from account where id = ?", CREDIT),
                     List.of(READ, OVERWRITE + " and balance = %<d"), List.of("select id from account where id = ?", OVERWRITE))) {
                 assertWarns(s, null, () -> credit(s, account, form.get(0), form.get(1), other));
             }
@@ -43,6 +44,7 @@ class UnlockedReadsTest {
             }
             String debit = "update account set balance = balance - 1 where id = ?";
             assertWarns(s, "changes a row of account", () -> credit(s, account, READ, debit, account));
+            assertWarns(s, "changes a row of account", () -> credit(s, account, READ, CREDIT, account));
             assertWarns(s, null, () -> credit(s, account, READ, debit + " and balance > 0", other));
             String insert = "insert into account select min(id) - ?, 0 from account";
             assertWarns(s, null, () -> credit(s, account, READ, insert, other));

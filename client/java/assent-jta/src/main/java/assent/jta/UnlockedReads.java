@@ -14,6 +14,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
+import java.util.regex.MatchResult;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
@@ -29,7 +30,8 @@ final class UnlockedReads {
     private static final Pattern QUERY = Pattern.compile(Jdbc.LEADING + "select\\b");
     private static final Pattern UPDATE = Pattern.compile(Jdbc.LEADING + "update\\b.*?\\bset\\b(.*?)\\bwhere\\b(.*)");
     private static final Pattern ASSIGNMENT = Pattern.compile("\\b(\\w++)[`\"]?\\s*+=");
-    private static final Pattern DEBIT = Pattern.compile("\\b(\\w++)[`\"]?\\s*+=\\s*+\\(?(?:\\w++\\.)?[`\"]?\\1[`\"]?\\s*+-");
+    private static final Pattern INCREMENT =
+            Pattern.compile("\\b(\\w++)[`\"]?\\s*+=\\s*+\\(?(?:\\w++\\.)?[`\"]?\\1[`\"]?\\s*+([-+])");
     private static final Pattern ALL_COLUMNS = Pattern.compile("[\\s.,]\\*\\s*(?:,|from\\b)");
     private static final int QUERIES_MAX = 100;
     /** From here to Hibernate's flush, whose entities have a check of their own. */
@@ -88,21 +90,23 @@ final class UnlockedReads {
         }
     }
 
-    /** A column that occurs twice is added to, or compared with its old value, as a version is. A debit may have a limit. */
+    /** A condition on a changed column, such as a version, protects the update. An addition rarely has a limit. */
     private static boolean updatesReadValue(String text, List<String> reads) {
         Matcher update = UPDATE.matcher(text);
-        if (!update.matches()) {
+        List<String> assigned = update.matches() ? listNames(ASSIGNMENT, update.group(1)) : List.of();
+        if (assigned.isEmpty() || UnseenWrites.listWords(update.group(2)).stream().anyMatch(assigned::contains)) {
             return false;
         }
-        List<String> condition = UnseenWrites.listWords(update.group(2));
-        List<String> words = UnseenWrites.listWords(update.group(1));
-        List<String> assigned = listNames(ASSIGNMENT, update.group(1));
-        List<String> columns = assigned.stream().anyMatch(column -> words.indexOf(column) != words.lastIndexOf(column))
-                ? listNames(DEBIT, update.group(1)) : assigned;
-        return assigned.stream().noneMatch(condition::contains) && !columns.isEmpty()
-                && reads.stream().anyMatch(query -> ALL_COLUMNS.matcher(query).find()
-                        || UnseenWrites.listWords(query).stream().anyMatch(columns::contains))
+        List<MatchResult> increments = INCREMENT.matcher(update.group(1)).results().toList();
+        return reads.stream().anyMatch(query -> increments.isEmpty()
+                ? assigned.stream().anyMatch(column -> readsColumn(query, column))
+                : increments.stream().anyMatch(found -> found.group(2).equals("-") ? readsColumn(query, found.group(1))
+                        : query.indexOf(',') < 0 && UnseenWrites.listWords(query).contains(found.group(1))))
                 && !Jdbc.isCalledBy(FLUSH_FRAMES, frame -> frame.getClassName().endsWith(".ActionQueue"));
+    }
+
+    private static boolean readsColumn(String query, String column) {
+        return UnseenWrites.listWords(query).contains(column) || ALL_COLUMNS.matcher(query).find();
     }
 
     /** Whether each query compares all columns of a unique index, which then refuses the row that the query has missed. */
