@@ -2,6 +2,7 @@
 import asyncio
 import contextlib
 import secrets
+import sqlite3
 import urllib.request
 
 import aiohttp
@@ -101,26 +102,35 @@ def test_a_request_before_the_refusal_of_an_action(sqlite, url, caplog, send, st
             raise assent.Refused("over the limit")
 
 
-@pytest.mark.parametrize("way, effect", [("guard", "request"), ("guard", "hook"), ("step", "request"), ("step", "unlisted")])
+@pytest.mark.parametrize("effect, warning", [("request", "its compensation sends none"), ("hook", "its compensation has none")])
 @pytest.mark.parametrize("undoes, report", [(False, "logged"), (True, "")])
-def test_a_compensation_that_lacks_an_effect_of_its_action(sqlite, url, caplog, way, effect, undoes, report):
-    def change(session, has_effect):
-        session.execute(sqlalchemy.text("update account set balance = balance + 1"))
-        if has_effect and effect == "hook":
-            sqlalchemy.event.listen(session, "after_commit", lambda _: None)
-        elif has_effect:
-            with httpx.Client(trust_env=False) as http:
-                (assent.httpx.intercept(http, f"{url}/other", key=KEY) if effect == "unlisted" else http).post(f"{url}/200")
-
+def test_a_compensation_that_lacks_an_effect_of_its_action(sqlite, url, caplog, effect, warning, undoes, report):
     sqlite.run("insert into account values ('a', 0)")
     engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
     xid = secrets.token_hex(8)
-    with expect_report(report, "its compensation has none" if effect == "hook" else "its compensation sends none", caplog):
-        if way == "step":
-            declare = assent.Steps(engine).saga_step(compensate=lambda session: change(session, undoes), name="change")
-            run((trial := Trial()).run(declare(lambda session: change(session, True))))
-            run(trial.finish("cancel"))
-        for op in ("action", "compensate") if way == "guard" else ():
+    with expect_report(report, warning, caplog):
+        for op in "action", "compensate":
             with orm.Session(engine) as session, UNSIGNED.enter(session, make_request(op, xid)) as call:
-                change(session, call.op == "action" or undoes)
-    assert sqlite.run("select balance from account") == [(2,)]
+                session.execute(sqlalchemy.text(f"update account set balance = balance + {1 if call.op == 'action' else -1}"))
+                if (op == "action" or undoes) and effect == "hook":
+                    sqlalchemy.event.listen(session, "after_commit", lambda _: None)
+                elif op == "action" or undoes:
+                    SENDERS["httpx"]("POST", f"{url}/200")
+    assert sqlite.run("select balance from account") == [(0,)]
+
+
+@pytest.mark.parametrize("work, report", [
+    ("succeeds", "logged"), ("fails", "logged"), ("intercepted", "logged"), ("declared", ""), ("query", ""), ("outside", "")])
+def test_a_request_of_a_step_that_is_not_always_compensated(sqlite, url, caplog, work, report):
+    def charge(connection):
+        with httpx.Client(trust_env=False) as http, assent.outside() if work == "outside" else contextlib.nullcontext():
+            client = assent.httpx.intercept(http, f"{url}/other", key=KEY) if work == "intercepted" else http
+            client.request("GET" if work == "query" else "POST", f"{url}/200")
+        connection.execute(f"insert into account values ('a', {-1 if work == 'fails' else 1})")
+
+    declared = work == "declared"
+    refund = (lambda connection, committed: None) if declared else (lambda connection: None)
+    step = assent.Steps(sqlite.connect).saga_step(compensate=refund, always_compensate=declared)(charge)
+    with expect_report(report, "set always_compensate", caplog):
+        with pytest.raises(sqlite3.IntegrityError) if work == "fails" else contextlib.nullcontext():
+            run(Trial().run(step))

@@ -65,7 +65,7 @@ SAME_WORK = (
     "instead of undoing it"
 )
 KEPT_REQUEST = (
-    "a step, action or try has sent a request to {}, and its compensation sends none.  If that request has changed "
+    "a guarded action or try has sent a request to {}, and its compensation sends none.  If that request has changed "
     "data, undo it too; otherwise send it in assent.outside()"
 )
 KEPT_HOOK = (

@@ -26,7 +26,7 @@ GUARD_TABLE = "assent_branch"
 MISSING_TABLE = "42P01", 1146
 NOT_ENROLLED = "AT mode is not installed in this database: enrol its tables first (assentctl at enrol)"
 ENDED = (
-    "the local transaction failed or ended inside the block: an SQL error that was caught without a savepoint, a "
+    "the local transaction failed or ended inside the block: a caught SQL error without a savepoint, a "
     "cancellation, commit, rollback or close, or a switch to another schema or database, which hides the guard's table"
 )
 CLOSED = "the connection is lost or has been closed: it must stay open until its block has ended"

@@ -117,6 +117,10 @@ SENT_REQUEST = (
     "a guarded block has sent a request to {} and then failed.  Nothing undoes that request, and a repetition sends it "
     "again: use the outbox or a branch of its own, or send an idempotent request in assent.outside()"
 )
+REQUEST_OF_STEP = (
+    "a step sends a request to {} that does not join.  If the step fails or its process dies after that request, no "
+    "compensation runs: set always_compensate, or send a request that changes nothing in assent.outside()"
+)
 NOT_JOINED = (
     "a guarded action or try has sent a request to a listed service.  A guarded block is no global transaction, so no "
     "rollback undoes that request: use a declared step or a branch of its own.  If the compensation undoes it, send it "
@@ -336,7 +340,7 @@ class GuardedBlock:
                 elif self.expects_change and not may_have_written and has_only_counted_writes(scope, local.owner):
                     warn_once(NO_ROW)
                 check_losses(scope)
-                if not self.is_message:
+                if self.is_delivered and not self.is_message:
                     self._check_effects(scope)
             if self._before_commit is not None and verdict == "RUN":
                 await self._before_commit()
@@ -418,11 +422,10 @@ class GuardedBlock:
     def _check_effects(self, scope: Block) -> None:
         """Those outside the database.  A compensation may also undo them with a message, or in `outside()`."""
         local = self._local
-        if scope.has_called_listed and self.is_delivered and local.parent:
+        if scope.has_called_listed and local.parent:
             warn_once(NOT_JOINED)
         elif not (local.undone_xid and (scope.has_declared_work or local.before_commit)):
-            has_hooks = self.is_delivered and local.has_hooks()  # a step records its own in the guard row
-            compare_effects(self._call, scope.called_service, has_hooks)
+            compare_effects(self._call, scope.called_service, local.has_hooks())
 
     def _report_idleness(self) -> None:
         if self._idleness:
@@ -484,6 +487,8 @@ class GuardedBlock:
             await on_commit()
 
     async def _flag_escape(self) -> None:
+        if self._scope is not None and self._scope.called_service and self.register and not self.keeps_empty_work:
+            warn_once(REQUEST_OF_STEP.format(self._scope.called_service))
         if self._scope is None or self.is_committed:
             return
         self._scope.has_failed = True

@@ -249,7 +249,8 @@ class Steps:
         """Make a function commit its work at once, and call `compensate` if the transaction rolls back.
 
         The first parameter of both functions gets a session or connection, which the caller does not pass.
-        `compensate` takes any of the step's arguments by their names, and its result as `result`.
+        `compensate` takes any of the step's arguments by their names, and its result as `result`.  A step with an
+        effect elsewhere, such as a payment, needs `always_compensate`; `compensate` then also takes `committed`.
         """
         options = name, former_names, always_compensate, require_transaction, timeout_ms, database
         return lambda function: self._declare(function, {"cancel": compensate}, *options)

@@ -226,7 +226,8 @@ def saga_step(
 ) -> Callable[[F], F]:
     """Make a function commit its work in the database `using`, and call `compensate` if the transaction rolls back.
 
-    `compensate` takes any of the step's arguments by their names, and its result as `result`.
+    `compensate` takes any of the step's arguments by their names, and its result as `result`.  A step with an effect
+    elsewhere, such as a payment, needs `always_compensate`; `compensate` then also takes `committed`.
     """
     options = name, former_names, always_compensate, require_transaction, timeout_ms
     return lambda function: _declare(function, {"cancel": compensate}, using, *options)

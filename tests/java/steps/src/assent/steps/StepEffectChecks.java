@@ -24,6 +24,8 @@ import java.util.function.Consumer;
 import java.util.logging.Level;
 import java.util.logging.Logger;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.context.i18n.LocaleContextHolder;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.transaction.interceptor.TransactionAspectSupport;
@@ -140,24 +142,20 @@ abstract class StepEffectChecks extends LibraryFixture {
         }
     }
 
-    @Test
-    void aRequestOfAStepThatNothingUndoesIsReported() throws Exception {
+    @ParameterizedTest
+    @ValueSource(strings = {"", "http://127.0.0.1:1"})
+    void aRequestOfAStepThatNothingUndoesIsReported(String services) throws Exception {
         try (Service alone = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "shop.scripts=true",
-                "assent.propagation.services=", "assent.propagation.required=")) {
+                "assent.propagation.services=" + services, "assent.propagation.required=")) {
             Code request = () -> alone.call(alone, () -> add(1));
             Consumer<Code> run = work -> alone.run(true, () -> alone.context.getBean(Scripts.class).run(store(work), 0));
-            assertWarns(alone, null, () -> run.accept(request));
-            assertWarns(alone, "and then failed", () -> assertRefused("declined", () -> run.accept(() -> {
+            assertWarns(alone, "is not compensated", () -> run.accept(request));
+            assertWarns(alone, "is not compensated", () -> assertRefused("declined", () -> run.accept(() -> {
                 request.run();
                 Integer.parseInt("declined");
             })));
-            assertEquals(4, readBalance(POSTGRESQL, account));
-            for (Code undo : List.<Code>of(request, () -> { })) {
-                assertWarns(alone, undo == request ? null : "sends no request", () -> Service.awaitEnd(
-                        alone.run(false, () -> alone.context.getBean(Scripts.class).run(store(request), store(undo)))));
-            }
         }
-        assertEquals(10, readBalance(POSTGRESQL, account));
+        assertEquals(4, readBalance(POSTGRESQL, account));
     }
 
     /** PostgreSQL refuses a lock on it. */

@@ -138,9 +138,9 @@ final class Doubts {
     /** The step has failed after a request outside the transaction. */
     void warnOfRequest(StepMethod step, String service) {
         if (!step.alwaysCompensates && !isReviewed(step)) {
-            jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, DoubtPolicy.Refusal.NEVER, "the step " + step.name + " has sent "
-                    + "a request to " + service + " and then failed, so it is not compensated. If that request can have "
-                    + "changed data, declare alwaysCompensate, or list the service in assent.propagation.services");
+            jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, DoubtPolicy.Refusal.NEVER, "the step " + step.name + " sends a "
+                    + "request to " + service + ", but is not compensated if it fails or its process dies after that. If that "
+                    + "request can change data, declare alwaysCompensate, or list the service in assent.propagation.services");
         }
     }
 
@@ -188,7 +188,7 @@ final class Doubts {
         }
     }
 
-    boolean isReviewed(StepMethod step) {
+    private boolean isReviewed(StepMethod step) {
         return step.listNames().stream().anyMatch(reviewed::contains);
     }
 

@@ -4,7 +4,6 @@ import assent.client.Call;
 import assent.client.Guard;
 import assent.client.internal.CallThreads;
 import assent.client.internal.WaitingMessages;
-import assent.spring.web.SentRequests;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.util.Map;
 import org.springframework.transaction.TransactionDefinition;
@@ -116,14 +115,7 @@ final class StepCallbacks {
             CurrentStep.CURRENT.set(current);
             Execution execution = new Execution(runner.jta, callback.method(), arguments);
             Runnable checkEntities = runner.watchEntities(method, arguments);
-            Object returned;
-            try (SentRequests requests = SentRequests.watchThread()) {
-                returned = step.invoke(callback, arguments, execution);
-                if (committed && doubt.compensates() && !runner.doubts.isReviewed(method)) {
-                    requests.checkUndoing(call.branch(), method.name, false, runner.jta.doubtPolicy(),
-                            "the compensation of " + method.name);
-                }
-            }
+            Object returned = step.invoke(callback, arguments, execution);
             if (callback.method().getReturnType() != void.class && !Boolean.TRUE.equals(returned)) {
                 throw new IllegalStateException(callback.method().getName() + "() has returned " + returned);
             }

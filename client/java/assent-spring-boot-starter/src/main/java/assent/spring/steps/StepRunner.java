@@ -80,7 +80,7 @@ final class StepRunner {
     Object runStep(BoundStep step, MethodInvocation call) throws Throwable {
         StepMethod method = step.method;
         StepTransactions.Attempt attempt = transactions.begin(method.name);
-        SentRequests requests = attempt == null ? null : SentRequests.watchThread();
+        SentRequests requests = attempt == null ? null : SentRequests.watchStep();
         try (requests) {
             prepare(step);
             if (attempt == null) {
@@ -129,7 +129,7 @@ final class StepRunner {
                 return value;
             });
             committed.swap(attempt.branch(), method.name, true);
-            requests.recordAction(attempt.branch(), method.name, false); // it has reported its listeners already
+            requests.report(service -> doubts.warnOfRequest(method, service));
             if (BootClasses.HAS_JPA) {
                 StepEntities.watchResult(method, result, owners, settings.beans(), jta);
             }

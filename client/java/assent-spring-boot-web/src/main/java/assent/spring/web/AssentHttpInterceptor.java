@@ -125,7 +125,9 @@ public final class AssentHttpInterceptor implements ClientHttpRequestInterceptor
         }
         boolean isAlias = services.stream().anyMatch(each -> nameLoopback(each).startsWith(nameLoopback(origin) + "/")
                 && !each.startsWith(origin + "/"));
-        if (isAlias || !AssentPropagation.isSafe(method)) {
+        if (!isAlias && SentRequests.isInStep() && SentRequests.isWatched(method)) { // its compensation may undo it
+            SentRequests.noteRequest(uri);
+        } else if (isAlias || !AssentPropagation.isSafe(method)) {
             warnOfUnlisted(origin);
         }
         return false;

@@ -16,6 +16,7 @@ public final class SentRequests implements AutoCloseable {
 
     private final SentRequests outer = INNERMOST.get();
     private final Set<String> authorities = new TreeSet<>();
+    private boolean isOfStep;
 
     /** {@code service} is null without a request. */
     private record Effects(String service, boolean hasListener) {
@@ -29,6 +30,16 @@ public final class SentRequests implements AutoCloseable {
         SentRequests requests = new SentRequests();
         INNERMOST.set(requests);
         return requests;
+    }
+
+    public static SentRequests watchStep() {
+        SentRequests requests = watchThread();
+        requests.isOfStep = true;
+        return requests;
+    }
+
+    static boolean isInStep() {
+        return INNERMOST.get() != null && INNERMOST.get().isOfStep;
     }
 
     static boolean isWatched(String method) {
@@ -50,7 +61,7 @@ public final class SentRequests implements AutoCloseable {
         authorities.forEach(reporter);
     }
 
-    /** Call it before the commit of a step, action or try. {@code hasListener} says whether one follows that commit. */
+    /** Call it before the commit of an action or try. {@code hasListener} says whether one follows that commit. */
     public void recordAction(String xid, String branch, boolean hasListener) {
         if (hasListener || !authorities.isEmpty()) {
             ACTIONS.swap(xid, branch, new Effects(authorities.stream().findFirst().orElse(null), hasListener));
