@@ -475,6 +475,7 @@ def test_a_claim_that_is_under_way_does_not_reopen_a_removed_table(assent_client
         rival.rollback()
         concurrent.futures.wait([claim])
         removal.result()
+    assert table not in [row["table"] for row in assent_client.request("GET", "outboxes")["outboxes"]]
     assert postgresql.run("select 1 from assent_outboxes where table_name = %s", [table]) == []
     with pytest.raises(psycopg.Error):
         postgresql.run(f"insert into {table} (url) values ('http://receiver')")

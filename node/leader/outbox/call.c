@@ -309,6 +309,7 @@ static void list_tables(struct relay_job *job)
     const struct relay_table *t;
     struct codec_writer w;
     uint32_t n = 0;
+    relay_reload(c->node->relay); /* a table learns of its resource's removal only in its next round */
     LIST_FOREACH (t, &c->node->relay->tables, link)
         n++;
     open_result(&w, 1);
