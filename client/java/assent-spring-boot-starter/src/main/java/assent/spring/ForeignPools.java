@@ -25,10 +25,13 @@ import javax.sql.DataSource;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.aop.support.AopUtils;
+import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
+import org.springframework.jdbc.datasource.SimpleConnectionHandle;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
@@ -119,7 +122,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         if (!(bean instanceof DataSource source)) {
             return bean;
         }
-        DataSource result = properties.outsideDatasources().contains(name) ? source : watchSource(source, name);
+        DataSource result = properties.outsideDatasources().contains(name) ? source : watchSource(source, name, false);
         knownSources.add(result);
         return result;
     }
@@ -130,12 +133,12 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         boolean isFixed = chooser == DelegatingDataSource.class && !(wrapper instanceof TransactionAwareDataSourceProxy);
         DataSource target = isFixed ? wrapper.getTargetDataSource() : null;
         if (target != null && !knownSources.contains(target)) {
-            wrapper.setTargetDataSource(watchSource(target, name));
+            wrapper.setTargetDataSource(watchSource(target, name, true));
             knownSources.add(wrapper.getTargetDataSource());
         }
     }
 
-    private DataSource watchSource(DataSource source, String name) {
+    private DataSource watchSource(DataSource source, String name, boolean isWrapped) {
         if (Routes.isPool(source)) {
             return source;
         } else if (source instanceof DelegatingDataSource wrapper) {
@@ -143,7 +146,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
             return source;
         }
         try {
-            return (DataSource) createProxy(source, name);
+            return (DataSource) createProxy(source, name, isWrapped);
         } catch (RuntimeException | LinkageError e) {
             LOG.log(Level.WARNING, "A write through the DataSource bean ''{0}'' commits by itself, and cannot be noticed "
                     + "within a transaction: {1}. Use a pool of assent, or list the bean in assent.outside-datasources",
@@ -153,7 +156,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     }
 
     /** The proxy has the bean's class. Spring Boot's metrics read the fields of a pool, which starts at its first use. */
-    private Object createProxy(Object bean, String name) {
+    private Object createProxy(Object bean, String name, boolean isWrapped) {
         boolean subclass = !Proxy.isProxyClass(bean.getClass());
         boolean copies = subclass && !AopUtils.isAopProxy(bean);
         if (copies && hasFinalMethod(bean)) {
@@ -177,13 +180,21 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
             if (!copied.get() && !copied.getAndSet(true)) {
                 ReflectionUtils.shallowCopyFieldState(bean, proxy[0]);
             }
-            return watch(connection, name);
+            return isWrapped && hasLocalTransaction() ? connection : watch(connection, name);
         });
         proxy[0] = factory.getProxy(bean.getClass().getClassLoader());
         if (copies) {
             ReflectionUtils.shallowCopyFieldState(bean, proxy[0]);
         }
         return proxy[0];
+    }
+
+    /** A lazy wrapper takes the connection of a local manager's transaction only at its first statement. */
+    private static boolean hasLocalTransaction() {
+        return TransactionSynchronizationManager.getResourceMap().values().stream().anyMatch(value ->
+                value instanceof ConnectionHolder holder && holder.getConnectionHandle() != null
+                        && (!(holder.getConnectionHandle() instanceof SimpleConnectionHandle) // that of JPA's manager
+                                || (Boolean) new DirectFieldAccessor(holder).getPropertyValue("transactionActive")));
     }
 
     /** A proxy could not pass such a call on. */

@@ -135,7 +135,7 @@ final class Doubts {
         return new Call(step, false, false, compensates);
     }
 
-    /** The step has failed after a request outside the transaction. */
+    /** The step has sent a request outside the transaction. */
     void warnOfRequest(StepMethod step, String service) {
         if (!step.alwaysCompensates && !isReviewed(step)) {
             jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, DoubtPolicy.Refusal.NEVER, "the step " + step.name + " sends a "
