@@ -2,6 +2,7 @@ package assent.jta;
 
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.Jdbc;
+import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.StatementWatch;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
@@ -30,8 +31,6 @@ final class UnlockedReads {
     private static final Pattern QUERY = Pattern.compile(Jdbc.LEADING + "select\\b");
     private static final Pattern UPDATE = Pattern.compile(Jdbc.LEADING + "update\\b.*?\\bset\\b(.*?)\\bwhere\\b(.*)");
     private static final Pattern ASSIGNMENT = Pattern.compile("\\b(\\w++)[`\"]?\\s*+=");
-    private static final Pattern INCREMENT =
-            Pattern.compile("\\b(\\w++)[`\"]?\\s*+=\\s*+\\(?(?:\\w++\\.)?[`\"]?\\1[`\"]?\\s*+([-+])");
     private static final Pattern ALL_COLUMNS = Pattern.compile("[\\s.,]\\*\\s*(?:,|from\\b)");
     private static final int QUERIES_MAX = 100;
     /** From here to Hibernate's flush, whose entities have a check of their own. */
@@ -97,7 +96,7 @@ final class UnlockedReads {
         if (assigned.isEmpty() || UnseenWrites.listWords(update.group(2)).stream().anyMatch(assigned::contains)) {
             return false;
         }
-        List<MatchResult> increments = INCREMENT.matcher(update.group(1)).results().toList();
+        List<MatchResult> increments = MissedIncrements.INCREMENT.matcher(update.group(1)).results().toList();
         return reads.stream().anyMatch(query -> increments.isEmpty()
                 ? assigned.stream().anyMatch(column -> readsColumn(query, column))
                 : increments.stream().anyMatch(found -> found.group(2).equals("-") ? readsColumn(query, found.group(1))

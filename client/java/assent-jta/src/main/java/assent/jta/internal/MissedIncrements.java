@@ -10,7 +10,8 @@ import java.util.regex.Pattern;
 
 /** Not part of the API. The tables in which an update such as {@code balance = balance - 30} has matched no row or failed. */
 public final class MissedIncrements {
-    private static final Pattern INCREMENT = Pattern.compile("\\b(\\w++)[`\"]?\\s*=\\s*\\(?(?:\\w+\\.)?[`\"]?\\1[`\"]?\\s*[-+]");
+    /** Its groups are the column and the sign. */
+    public static final Pattern INCREMENT = Pattern.compile("\\b(\\w++)[`\"]?\\s*=\\s*\\(?(?:\\w+\\.)?[`\"]?\\1[`\"]?\\s*([-+])");
 
     private final Set<String> tables = new TreeSet<>();
     private final Set<String> failed = new TreeSet<>();
