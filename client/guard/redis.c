@@ -67,8 +67,8 @@ static const char script_head[] = BARRIER_HEAD EFFECT_SCRIPT;
 static const char adjust_head[] = BARRIER_HEAD "local function perform(f, key, arg) return f(key, arg) end\n"
                                                "local function effect(key, arg)\n";
 static const char script_tail[] = "\nend\n"
-                                  "local said = perform(effect, KEYS[3], ARGV[4])\n" PASS_ERROR
-                                  "if said == 'FAILURE' then return 'REFUSED' end\n"
+                                  "local said, has_kept = perform(effect, KEYS[3], ARGV[4])\n" PASS_ERROR
+                                  "if said == 'FAILURE' then return has_kept and 'KEPT' or 'REFUSED' end\n"
                                   "mark(own_key)\n"
                                   "if earlier_key ~= own_key then mark(earlier_key) end\n"
                                   "return said == false and 'FALSE' or 'RUN'\n";
@@ -135,11 +135,11 @@ static const char branch_head[] =
                "if not means then return 'CORRUPT' end\n"
                "if means ~= 'RUN' then put(state) return means end\n" EFFECT_SCRIPT;
 static const char branch_tail[] = "\nend\n"
-                                  "local said = perform(effect, KEYS[3], ARGV[6])\n" PASS_ERROR
+                                  "local said, has_kept = perform(effect, KEYS[3], ARGV[6])\n" PASS_ERROR
                                   "if said == 'FAILURE' and not state and ARGV[2] ~= '0' then\n"
                                   "  write(own_key, 'refused', ARGV[2], 'attempt', ARGV[11])\n"
                                   "end\n"
-                                  "if said == 'FAILURE' then return 'REFUSED' end\n"
+                                  "if said == 'FAILURE' then return has_kept and 'KEPT' or 'REFUSED' end\n"
                                   "put(tostring(tonumber(ARGV[1]) + 1))\n"
                                   "return said == false and 'FALSE' or 'RUN'\n";
 static const char outcome_script[] =
@@ -248,7 +248,13 @@ static const char *get_owner(const struct assent_guard_call *call, char separato
 static int verdict_of(const struct assent_guard_call *call, const char *word,
                       struct assent_guard_result *result)
 {
-    static atomic_flag has_warned = ATOMIC_FLAG_INIT;
+    static atomic_flag has_warned = ATOMIC_FLAG_INIT, has_warned_of_writes = ATOMIC_FLAG_INIT;
+    if (strcmp(word, "KEPT") == 0) { /* they may be a record of the refusal */
+        warning_print_once(&has_warned_of_writes, call->gid, call->branch,
+                           "the effect has refused, but its writes were not undone: refuse before the first "
+                           "write");
+        word = "REFUSED";
+    }
     if (strcmp(word, "FALSE") == 0) { /* it may mean "refused", or "nothing to do" */
         if (assent_guard_class_of(call->op) == ASSENT_GUARD_CLASS_TRY || strcmp(call->op, "msg") == 0)
             warning_print_once(&has_warned, call->gid, call->branch,

@@ -7,7 +7,10 @@
  *
  * The cells are restored in reverse order, but only if the effect has left its own key changed, because an
  * effect may keep a record of its refusals elsewhere.  Nothing is restored after an unknown write, on which
- * the cells may depend. */
+ * the cells may depend.  perform() also returns whether writes have stayed, and adds that to an error.
+ *
+ * have_others_written() returns nil if it may not ask, or if the cells may be in another database.  A command
+ * without flags has subcommands, which may write. */
 #ifndef GUARD_REDIS_UNDO_H
 #define GUARD_REDIS_UNDO_H
 
@@ -40,7 +43,7 @@
     "  local at = writes:find(' ' .. upper .. ' ', 1, true)\n"                                               \
     "  if at then found, can_undo = read_cells(upper, writes:match(':(%u+)', at), {...}) end\n"              \
     "  local reply = call(name, ...)\n"                                                                      \
-    "  if at and type(reply) == 'table' and reply.err then return reply end\n"                               \
+    "  if type(reply) == 'table' and reply.err then return reply end\n"                                      \
     "  if not can_undo then others[upper] = true return reply end\n"                                         \
     "  for _, cell in ipairs(found) do\n"                                                                    \
     "    cells[#cells + 1] = cell\n"                                                                         \
@@ -53,24 +56,26 @@
     "  end\n"                                                                                                \
     "  return reply\n"                                                                                       \
     "end end\n"                                                                                              \
-    "local function have_others_only_read()\n"                                                               \
+    "local function have_others_written()\n"                                                                 \
     "  for name in pairs(others) do\n"                                                                       \
-    "    local info, reads = redis.pcall('COMMAND', 'INFO', name)[1], false\n"                               \
-    "    for _, flag in ipairs(info and info[3] or {}) do reads = reads or flag.ok == 'readonly' end\n"      \
-    "    if not reads then return false end\n"                                                               \
+    "    local info = redis.pcall('COMMAND', 'INFO', name)[1]\n"                                             \
+    "    if not info or name == 'SELECT' then return nil end\n"                                              \
+    "    local has_written = #info[3] == 0\n"                                                                \
+    "    for _, flag in ipairs(info[3]) do has_written = has_written or flag.ok == 'write' end\n"            \
+    "    if has_written then return true end\n"                                                              \
     "  end\n"                                                                                                \
-    "  return true\n"                                                                                        \
+    "  return false\n"                                                                                       \
     "end\n"                                                                                                  \
-    "local function has_changed(key)\n"                                                                      \
-    "  local seen = {}\n"                                                                                    \
+    "local function find_changed_keys()\n"                                                                   \
+    "  local changed, seen = {}, {}\n"                                                                       \
     "  for _, cell in ipairs(cells) do\n"                                                                    \
-    "    local id = cell[1] .. ' ' .. tostring(cell[3])\n"                                                   \
-    "    if cell[2] == key and not seen[id] then\n"                                                          \
-    "      if cell.ttl == -2 and not next(seen) then return redis.call('PTTL', key) ~= -2 end\n"             \
-    "      if read(cell) ~= cell.old then return true end\n"                                                 \
-    "      seen[id] = true\n"                                                                                \
-    "    end\n"                                                                                              \
+    "    local key, id = cell[2], cell[1] .. ' ' .. tostring(cell[3])\n"                                     \
+    "    seen[key] = seen[key] or {is_new = cell.ttl == -2}\n"                                               \
+    "    if seen[key].is_new then changed[key] = redis.call('PTTL', key) ~= -2 or nil\n"                     \
+    "    elseif not seen[key][id] and read(cell) ~= cell.old then changed[key] = true end\n"                 \
+    "    seen[key][id] = true\n"                                                                             \
     "  end\n"                                                                                                \
+    "  return changed\n"                                                                                     \
     "end\n"                                                                                                  \
     "local function restore(cell)\n"                                                                         \
     "  local r, probe, key, member, old = redis.call, cell[1], cell[2], cell[3], cell.old\n"                 \
@@ -90,17 +95,25 @@
     "  elseif cell.ttl >= 0 then r('PEXPIRE', key, cell.ttl)\n"                                              \
     "  else r('PERSIST', key) end\n"                                                                         \
     "end\n"                                                                                                  \
+    "local function undo(key)\n"                                                                             \
+    "  local changed, has_written = find_changed_keys(), have_others_written()\n"                            \
+    "  if not changed[key] or has_written ~= false then return not has_written and not next(changed) end\n"  \
+    "  for i = #cells, 1, -1 do restore(cells[i]) end\n"                                                     \
+    "  return true\n"                                                                                        \
+    "end\n"                                                                                                  \
     "local function perform(effect, key, arg)\n"                                                             \
     "  local api = {call = watch(redis.call), pcall = watch(redis.pcall)}\n"                                 \
     "  setmetatable(api, {__index = redis})\n"                                                               \
     "  local ok, said = xpcall(function() return effect(key, arg, api, api) end,\n"                          \
     "    function(e) return e end)\n"                                                                        \
     "  local failed = not ok or said == 'FAILURE' or type(said) == 'table' and said.err\n"                   \
-    "  if failed and has_changed(key) and have_others_only_read() then\n"                                    \
-    "    for i = #cells, 1, -1 do restore(cells[i]) end\n"                                                   \
+    "  local has_kept = failed and not undo(key)\n"                                                          \
+    "  if has_kept and (not ok or said ~= 'FAILURE') then\n"                                                 \
+    "    local note = '; the earlier writes of the effect were not undone'\n"                                \
+    "    said = type(said) == 'table' and {err = tostring(said.err) .. note} or tostring(said) .. note\n"    \
     "  end\n"                                                                                                \
     "  if not ok then error(said, 0) end\n"                                                                  \
-    "  return said\n"                                                                                        \
+    "  return said, has_kept\n"                                                                              \
     "end\n"                                                                                                  \
     "local function effect(key, arg, redis, server)\n"
 

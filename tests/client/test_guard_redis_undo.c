@@ -1,4 +1,5 @@
 /* What the guard undoes on Redis after an effect has failed or refused. */
+#include "captured_stderr.h"
 #include "own_redis.h"
 
 static void the_counters_of_a_failed_effect_are_counted_back(void **state)
@@ -88,15 +89,21 @@ static void the_writes_of_a_failed_effect_are_undone(void **state)
         {"queue", "r('LPUSH', key, 'x', 'y') r('RPOP', key) table.remove(r('LPOP', key, 9)) r('LPOP', key)",
          false},
         {"queue", "r('RPOP', key, 2)", false},
+        {"balance", "r('DECRBY', key, r('TIME')[1]) r('PUBLISH', 'debits', key)", false},
+        {"balance", "r('GET', key) r('SET', 'new', 1) r('DEL', 'new') redis.pcall('LTRIM', key, 0, 0)",
+         false},
         /* The effect has repaired its key, and keeps a record of its refusals. */
         {"seats", "r('SADD', key, 'c') r('SREM', key, 'c') r('RPUSH', 'refusals', 'c')", true},
         {"new", "r('SET', key, 1) r('DEL', key) r('RPUSH', 'refusals', 'c')", true},
         /* One command cannot be undone. */
+        {"seats", "r('SPOP', key)", true},
+        {"balance", "r('DECR', key) r('SELECT', 1) r('INCR', 'new') r('SELECT', 0)", true},
         {"queue", "r('LPUSH', key, 'x', 'y') r('LTRIM', key, 0, 0)", true},
         {"balance", "r('DECR', key) r('EXPIRE', 'stock', 0)", true},
         {"balance", "r('DECR', key) r('SET', 'stock', 0)", true},
     };
     static const char *const endings[] = {"return 'FAILURE'", "error('failed')"};
+    bool has_warned = false;
     (void)state;
     for (size_t i = 0; i < 2 * (sizeof rows / sizeof rows[0]); i++) {
         static const char *const setup[] = {
@@ -110,8 +117,12 @@ static void the_writes_of_a_failed_effect_are_undone(void **state)
         const long long before = digest_data();
         snprintf(lua, sizeof lua, "local r = redis.call %s %s", rows[i / 2].lua, endings[i % 2]);
         assert_int_equal(assent_guard_call_init(&call, "tcc", "g", "01", "try"), ASSENT_OK);
+        const struct capture capture = capture_stderr();
         (void)(i % 2 ? assent_guard_redis_eval(a, &call, lua, rows[i / 2].key, "", 60, &result)
                      : assent_guard_redis_branch(a, &call, lua, rows[i / 2].key, "", 60, &result));
+        assert_int_equal(restore_stderr(capture) > 0, rows[i / 2].stays && !has_warned);
+        has_warned |= rows[i / 2].stays;
+        assert_int_equal(strstr(result.detail, "not undone") != NULL, i % 2 && rows[i / 2].stays);
         if ((i % 2 ? strstr(result.detail, ": failed") == NULL : result.verdict != ASSENT_GUARD_REFUSED) ||
             (digest_data() != before) != rows[i / 2].stays)
             fail_msg("%s: %s %s", lua, assent_guard_verdict_name(result.verdict), result.detail);
