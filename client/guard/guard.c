@@ -175,7 +175,11 @@ int assent_guard_call_headers(struct assent_guard_call *call,
     if (rc != ASSENT_OK)
         return rc;
     const char *attempt = get(data, "Assent-Attempt"), *action = get(data, "Assent-Action");
-    call->trans_type[SUCCESS_OFFSET] = (char)(action != NULL && strcmp(action, "SUCCESS") == 0);
+    if (action != NULL && strcmp(action, "SUCCESS") == 0)
+        call->trans_type[FLAGS_OFFSET] |= SCOPE_ACTION_SUCCEEDED;
+    const char *mode = get(data, "Assent-Mode");
+    if (mode != NULL && strcmp(mode, "MESSAGE") == 0)
+        call->trans_type[FLAGS_OFFSET] |= SCOPE_MESSAGE;
     uint64_t number;
     if (attempt != NULL && parse_token(attempt, &number) == ASSENT_OK && number <= UINT32_MAX)
         scope_set_attempt(call, (uint32_t)number);

@@ -15,6 +15,7 @@
 #include <time.h>
 
 #include "assent/guard.h"
+#include "client/guard/ignored_error.h"
 #include "client/guard/kept_writes.h"
 #include "client/guard/warning.h"
 #include "common/guard_sql.h"
@@ -23,6 +24,7 @@
  * meet one. */
 struct guard_mariadb {
     MYSQL *conn;
+    const struct assent_guard_call *call; /* of assent_guard_mariadb_run() */
     uint32_t wait_s;
     unsigned long session_wait_s; /* MySQL: the session's own limit, to be put back; 0: it is unchanged */
     bool suspends_autocommit;
@@ -618,6 +620,8 @@ static int execute_statement(void *db, const char *sql, struct assent_guard_resu
 {
     struct guard_mariadb *m = db;
     const bool begins = strcmp(sql, GUARD_SQL_BEGIN) == 0;
+    if (strcmp(sql, GUARD_SQL_SAVEPOINT_RELEASE) == 0)
+        ignored_error_check(m->conn, m->call);
     int rc = begins ? run(m->conn, "set autocommit = 0", NULL, result) : skip_results(m->conn, result);
     m->suspends_autocommit |= begins && rc == ASSENT_OK;
     if (rc == ASSENT_OK)
@@ -639,7 +643,7 @@ int assent_guard_mariadb_run(struct st_mysql *conn, const struct assent_guard_ca
                              assent_guard_work_cb work, void *data, struct assent_guard_result *result)
 {
     static atomic_flag has_warned = ATOMIC_FLAG_INIT;
-    struct guard_mariadb m = {.conn = conn};
+    struct guard_mariadb m = {.conn = conn, .call = call};
     my_bool was = set_reconnect(conn, 0);
     int rc = assent_guard_run(&store, execute_statement, &m, call, work, data, result);
     if (m.has_kept_writes) /* they may be a log that is meant to stay */

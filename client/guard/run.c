@@ -56,6 +56,7 @@ static int begin_call(struct run *run, struct assent_guard_result *result)
 /* A delayed copy of a refused call must not succeed.  Only a token tells a retry from such a copy. */
 static int record_refusal(const struct run *run, struct assent_guard_result *result)
 {
+    scope_check_refusal(run->rows.call);
     if (run->class != ASSENT_GUARD_CLASS_TRY) {
         run->rows.store->rollback(run->rows.db);
         return ASSENT_OK;

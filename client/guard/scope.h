@@ -20,15 +20,38 @@ static inline const char *scope_get(const struct assent_guard_call *call)
     return strlen(call->trans_type) < SCOPE_OFFSET ? call->trans_type + SCOPE_OFFSET : "";
 }
 
-/* The byte before the scope is set if the header Assent-Action says SUCCESS. */
-#define SUCCESS_OFFSET (SCOPE_OFFSET - 1)
+/* The byte before the scope has these flags. */
+#define FLAGS_OFFSET (SCOPE_OFFSET - 1)
+enum scope_flag {
+    SCOPE_ACTION_SUCCEEDED = 1, /* the header Assent-Action says SUCCESS */
+    SCOPE_MESSAGE = 2,          /* the header Assent-Mode says MESSAGE */
+};
+
+static inline bool scope_has_flag(const struct assent_guard_call *call, enum scope_flag flag)
+{
+    return strlen(call->trans_type) < FLAGS_OFFSET && (call->trans_type[FLAGS_OFFSET] & (char)flag) != 0;
+}
+
+static inline void scope_check_refusal(const struct assent_guard_call *call)
+{
+    static atomic_flag has_warned[ASSENT_GUARD_CLASS_NR];
+    const enum assent_guard_class class = assent_guard_class_of(call->op);
+    /* The branch 00 is a message's sender. */
+    const bool is_message = scope_has_flag(call, SCOPE_MESSAGE) ||
+                            (strcmp(call->trans_type, "msg") == 0 && strcmp(call->branch, "00") != 0);
+    if (class != ASSENT_GUARD_CLASS_NR && (class != ASSENT_GUARD_CLASS_TRY || is_message))
+        warning_print_once(&has_warned[class], call->gid, call->branch,
+                           "the work has refused a call that must succeed, so the coordinator repeats it and "
+                           "the transaction waits: refuse only in a saga's action or a try");
+}
 
 static inline void scope_check_verdict(const struct assent_guard_call *call,
                                        enum assent_guard_verdict verdict)
 {
     static atomic_flag has_warned = ATOMIC_FLAG_INIT;
-    if (verdict == ASSENT_GUARD_EMPTY && strlen(call->trans_type) < SUCCESS_OFFSET &&
-        call->trans_type[SUCCESS_OFFSET] != 0)
+    if (verdict == ASSENT_GUARD_REFUSED)
+        scope_check_refusal(call);
+    if (verdict == ASSENT_GUARD_EMPTY && scope_has_flag(call, SCOPE_ACTION_SUCCEEDED))
         warning_print_once(&has_warned, call->gid, call->branch,
                            "the guard skips this compensation, although its action has succeeded: guard the "
                            "action in the same table, and keep its row until the transaction has ended");

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "assent/xa.h"
+#include "client/guard/ignored_error.h"
 #include "client/guard/kept_writes.h"
 #include "client/xa/driver.h"
 #include "common/guard_sql.h"
@@ -149,6 +150,7 @@ static int mariadb_start(struct xa_branch *b)
 static int mariadb_vote(struct xa_branch *b, enum xa_vote *vote)
 {
     uint64_t now = 0;
+    ignored_error_check(b->conn, &b->call);
     int rc = last_wrote(b, &b->kept.wrote);
     *vote = XA_WROTE;
     if (rc != ASSENT_OK)

@@ -108,8 +108,8 @@ int assent_guard_call_init(struct assent_guard_call *call, const char *trans_typ
  * of assent_guard_call_init(). */
 int assent_guard_call_query(struct assent_guard_call *call, const char *query);
 /* Fill `call` from the headers Assent-Xid, Assent-Branch, Assent-Op, Assent-Token, Assent-Namespace,
- * Assent-Incarnation, Assent-Attempt, Assent-Action and Assent-Encoding; all but the first three may be
- * absent.  `get` returns the value of a header, or NULL.  The operation determines `trans_type`. */
+ * Assent-Incarnation, Assent-Attempt, Assent-Action, Assent-Mode and Assent-Encoding; all but the first three
+ * may be absent.  `get` returns the value of a header, or NULL.  The operation determines `trans_type`. */
 int assent_guard_call_headers(struct assent_guard_call *call,
                               const char *(*get)(void *data, const char *header), void *data);
 /* Tell a filled `call` the incarnation of its transaction, as the response to the begin has it.  An

@@ -11,7 +11,7 @@
  *     assent_xa_pq_join(xa, "bank-a", NULL, pg);               BEGIN
  *     assent_xa_mariadb_join(xa, "bank-b", NULL, my);          XA START
  *     PQexec(pg, "update account set ...");
- *     mysql_query(my, "update account set ...");
+ *     mysql_query(my, "update account set ...");               if it fails, roll back
  *     int rc = assent_xa_commit(xa);                           or assent_xa_rollback(xa)
  *
  * "bank-a" and "bank-b" are resources: databases that an operator has registered with the

@@ -386,6 +386,44 @@ static void a_skipped_compensation_of_a_successful_action_causes_a_warning(void 
     }
 }
 
+static int fake_execute(void *db, const char *sql, struct assent_guard_result *result)
+{
+    (void)sql, (void)result;
+    ((struct fake *)db)->open = true;
+    return step(db);
+}
+
+static int refuse_call(void *data, struct assent_guard_result *result)
+{
+    (void)data;
+    result->verdict = ASSENT_GUARD_REFUSED;
+    return ASSENT_OK;
+}
+
+static void the_refusal_of_a_call_that_must_succeed_causes_a_warning(void **state)
+{
+    static const struct {
+        const char *mode, *op;
+        bool has_row, warns;
+    } rows[] = {{NULL, "action", false, false},     {"SAGA", "action", false, false},
+                {"TCC", "try", false, false},       {"MESSAGE", "action", false, true},
+                {"TCC", "confirm", true, true},     {"SAGA", "compensate", true, true},
+                {"SAGA", "compensate", true, false}};
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const char *pairs[] = {"Assent-Xid", "g",           "Assent-Branch", "01", "Assent-Op",
+                               rows[i].op,   "Assent-Mode", rows[i].mode,    NULL};
+        struct fake f = {.guard = {ASSENT_GUARD_TRIED, 0, rows[i].has_row}};
+        struct assent_guard_call call;
+        struct assent_guard_result result;
+        assert_int_equal(assent_guard_call_headers(&call, header_get, (void *)pairs), ASSENT_OK);
+        const struct capture capture = capture_stderr();
+        (void)assent_guard_run(&store, fake_execute, &f, &call, refuse_call, NULL, &result);
+        assert_int_equal(restore_stderr(capture) > 0, rows[i].warns);
+        assert_int_equal(result.verdict, ASSENT_GUARD_REFUSED);
+    }
+}
+
 static void an_incarnation_is_checked_and_changes_no_public_member(void **state)
 {
     (void)state;
@@ -432,6 +470,7 @@ int main(void)
         cmocka_unit_test(calls_are_read_from_query_strings),
         cmocka_unit_test(calls_are_read_from_headers),
         cmocka_unit_test(a_skipped_compensation_of_a_successful_action_causes_a_warning),
+        cmocka_unit_test(the_refusal_of_a_call_that_must_succeed_causes_a_warning),
         cmocka_unit_test(an_incarnation_is_checked_and_changes_no_public_member),
         cmocka_unit_test(names_of_tables_cannot_carry_statements),
     };

@@ -224,14 +224,14 @@ static void a_key_that_is_dropped_is_noticed_within_a_minute(void **state)
     mysql_close(conn);
 }
 
-struct refusing_work {
+struct statement_work {
     MYSQL *conn;
     const char *sql;
 };
 
 static int write_and_refuse(void *data, struct assent_guard_result *result)
 {
-    const struct refusing_work *work = data;
+    const struct statement_work *work = data;
     result->verdict = ASSENT_GUARD_REFUSED;
     return mysql_query(work->conn, work->sql) == 0 ? ASSENT_OK : ASSENT_IO;
 }
@@ -252,12 +252,46 @@ static void a_write_that_no_rollback_undoes_causes_one_warning(void **state)
     exec_mariadb(conn, "create table kept (n int) engine = MyISAM");
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct assent_guard_call call;
-        struct refusing_work work = {conn, rows[i].sql};
+        struct statement_work work = {conn, rows[i].sql};
         assert_int_equal(assent_guard_call_init(&call, "tcc", rows[i].gid, "01", "try"), ASSENT_OK);
         const struct capture capture = capture_stderr();
         (void)assent_guard_mariadb_run(conn, &call, write_and_refuse, &work, &result);
         assert_int_equal(restore_stderr(capture) > 0, rows[i].warns);
         assert_int_equal(result.verdict, ASSENT_GUARD_REFUSED);
+    }
+    mysql_close(conn);
+}
+
+static int ignore_error(void *data, struct assent_guard_result *result)
+{
+    const struct statement_work *work = data;
+    (void)result;
+    (void)mysql_query(work->conn, work->sql);
+    return ASSENT_OK;
+}
+
+static void an_ignored_error_causes_one_warning(void **state)
+{
+    static const struct {
+        const char *gid, *sql;
+        bool warns;
+    } rows[] = {{"ignored-0", "insert into checked values (1)", false},
+                {"ignored-1", "insert into checked values (1)", false},
+                {"ignored-2", "update checked set n = n - 2", true},
+                {"ignored-3", "update checked set n = n - 2", false}};
+    (void)state;
+    struct assent_guard_result result;
+    MYSQL *conn = connect_mariadb();
+    assert_int_equal(assent_guard_mariadb_create(conn, NULL, NULL, &result), ASSENT_OK);
+    exec_mariadb(conn, "create table checked (n int primary key, check (n >= 0))");
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct assent_guard_call call;
+        struct statement_work work = {conn, rows[i].sql};
+        assert_int_equal(assent_guard_call_init(&call, "tcc", rows[i].gid, "01", "try"), ASSENT_OK);
+        const struct capture capture = capture_stderr();
+        (void)assent_guard_mariadb_run(conn, &call, ignore_error, &work, &result);
+        assert_int_equal(restore_stderr(capture) > 0, rows[i].warns);
+        assert_int_equal(result.verdict, ASSENT_GUARD_RUN);
     }
     mysql_close(conn);
 }
@@ -473,8 +507,11 @@ int main(int argc, char **argv)
                                        cmocka_unit_test(the_session_keeps_its_lock_wait_timeout),
                                        cmocka_unit_test(the_answer_is_right_within_an_old_snapshot),
                                        cmocka_unit_test(a_hidden_table_without_its_key_is_refused)};
+    /* Before any other test has caused the warning. */
+    const struct CMUnitTest first[] = {cmocka_unit_test(an_ignored_error_causes_one_warning)};
     guard_server_start(&server, my_kind(argc, argv));
-    int failures = guard_sql_run(&mariadb);
+    int failures = cmocka_run_group_tests(first, NULL, NULL);
+    failures += guard_sql_run(&mariadb);
     failures += cmocka_run_group_tests(tests, NULL, NULL);
     guard_server_stop(&server);
     mysql_library_end();

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "assent/guard.h"
+#include "captured_stderr.h"
 #include "skip.h"
 #include "xa_cluster.h"
 #include "xa_fixture.h"
@@ -337,10 +338,31 @@ static void rollback_undoes_all_branches(void **state)
     assert_free();
 }
 
+static void an_ignored_error_on_mariadb_causes_one_warning(void **state)
+{
+    static const struct {
+        const char *sql;
+        bool warns;
+    } rows[] = {{"insert into keyed values (1), (1)", false},
+                {"update account set absent = 1", true},
+                {"update account set absent = 1", false}};
+    (void)state;
+    (void)my_number(my, "create table keyed (n int primary key)");
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        move_money();
+        assert_int_not_equal(mysql_query(my, rows[i].sql), 0);
+        const struct capture capture = capture_stderr();
+        const int rc = assent_xa_commit(xa);
+        assert_int_equal(restore_stderr(capture) > 0, rows[i].warns);
+        assert_int_equal(rc, ASSENT_OK);
+    }
+}
+
 int main(int argc, char **argv)
 {
     start_servers(argc, argv);
     const struct CMUnitTest tests[] = {
+        CLAIM(an_ignored_error_on_mariadb_causes_one_warning), /* before another test causes it */
         CLAIM(two_writers_commit_together),
         CLAIM(a_guard_row_tells_the_outcome_for_good),
         CLAIM(branches_and_the_guard_work_behind_a_pooler),
