@@ -7,7 +7,7 @@ import servers
 from processes import until
 
 import assent
-from assent import _handler_scope, _rows, _unseen_writes
+from assent import _call_notes, _handler_scope, _rows, _unseen_writes
 
 _rows.CHECK_SECONDS = float("inf")  # some tests count statements
 
@@ -16,6 +16,7 @@ _rows.CHECK_SECONDS = float("inf")  # some tests count statements
 def forget_outside_tables():
     """Each test stands for another program."""
     _unseen_writes.outside_tables.clear()
+    _call_notes.recorded.clear()
     _unseen_writes.expiries.clear()
     _unseen_writes.rechecks.clear()
     _unseen_writes.trigger_checks.clear()

@@ -257,14 +257,16 @@ def test_a_tried_lock_that_an_earlier_request_may_hold_is_logged(caller, service
 def test_a_request_that_writes_is_one_local_transaction(caller, service, settings, no_atomic_requests, caplog):
     read, update = READ.format(caller.account), UPDATE.format(caller.account)
     has_snapshot = service.kind == "fastapi-pymysql"  # Django chooses READ COMMITTED
+    after_read = "logged" * (has_snapshot or not service.engine)  # a dependency has a session of its own
     for transactions, settings.policy, report in [
-            ([[read, update, read]], "refuse", ""), ([[read], [update]], "warn", "logged"), ([[read], [update]], "allow", ""),
-            ([[read], [update]], "refuse", "refused" if has_snapshot else "logged"),
+            ([[read, update, read]], "refuse", ""), ([[read], [update]], "warn", after_read), ([[read], [update]], "allow", ""),
+            ([[read], [update]], "refuse", "refused" if has_snapshot else after_read),
+            ([[f"{read} for update"], [update]], "warn", "logged"),
             ([[update], [read]], "refuse", "")]:
         run_locally(service, *transactions)
         with expect_report(report, f"POST /hook {SEVERAL}", caplog), caller.client.transaction(wait=90):
             caller.http.post("/hook")
-    assert service.server.balance(caller.account) == 105 - has_snapshot
+    assert service.server.balance(caller.account) == 106 - has_snapshot
 
 
 @for_services("fastapi-psycopg", "fastapi-pymysql", "django-wsgi")

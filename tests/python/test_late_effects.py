@@ -408,3 +408,23 @@ def test_the_exit_of_a_process_names_the_hooks_for_which_it_waits():
     program = "import threading, assent._hook_threads as hooks; hooks.start_hooks(threading.main_thread().join, 'order-7')"
     ended = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=120, check=True)
     assert "waits for the hooks of 1 joined requests" in ended.stderr and "order-7" in ended.stderr
+
+
+@pytest.mark.parametrize("kind", ["wsgi", "asgi"])
+def test_a_later_request_names_the_hooks_that_a_killed_process_has_lost(client, resources, caplog, monkeypatch, kind):
+    def send():
+        with client.transaction(wait=90):
+            assert http.post("/hook").status_code == 200
+        until(lambda: not assent._hook_threads.list_xids(), "the hooks have ended")
+
+    service, lost = test_propagation.Service(f"django-{kind}", client, *resources), []
+    service.then = lambda alias: django.db.transaction.on_commit(int, alias)
+    with service.serve_django(kind) as url, test_propagation.create_http(url) as http:
+        with monkeypatch.context() as patch:
+            patch.setattr("assent._global_block.start_hooks", lambda _, xid: lost.append(xid))
+            send()
+        for report in "", "logged":
+            with expect_report(report, f"the hooks of {lost[0]!r} have not finished", caplog):
+                send()
+            service.server.run("update assent_branch set token = token - 86400 where xid = 'assent-hooks'")
+    assert not service.server.run("select 1 from assent_branch where xid = 'assent-hooks'")

@@ -101,7 +101,8 @@ def test_the_rules_of_a_joined_request(caller, service, settings, no_atomic_requ
     service.server.run("create table if not exists seen_key (id varchar(64) primary key)")
     service.server.run(existing := add_key())
     rules = [
-        ("several local transactions", True, lambda: (run_local(service, READ.format(caller.account), "select 1"), write())),
+        ("several local transactions", True,
+         lambda: (run_local(service, f"{READ.format(caller.account)} for update", "select 1"), write())),
         ("is used beside a transaction", False, lambda: (write(), run_beside(service, is_declared, "select 1"))),
         ("depends on the table seen_key", False, lambda: (run_beside(service, is_declared, existing), write())),
         ("depends on the table seen_key", False,

@@ -60,7 +60,7 @@ def read_op(call: Call) -> object:
     return vars(call)["op"]
 
 
-# The ids of the calls whose block is open, and must read `op`.
+# The ids of the calls whose block is open, and has not read `op`.
 unread_ops: set[int] = set()
 Call.op = property(read_op, lambda call, op: vars(call).update(op=op))  # type: ignore[assignment]
 

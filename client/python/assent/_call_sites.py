@@ -19,7 +19,8 @@ from collections.abc import Iterator, Sequence
 from types import CodeType, FrameType, FunctionType, MethodType, NoneType
 from typing import Any, NamedTuple, TypeVar
 
-from ._call import Call, make_scoped_key, unread_ops
+from ._call import Call, make_scoped_key
+from ._call_notes import compute_checksum
 from ._overwrites import RowKey
 from ._scope import Block, current, is_incidental, warn_once
 
@@ -36,6 +37,7 @@ RELEASE = re.compile(r"\d\.\d+\.\d")
 GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 OTHER_SITE = "the guard skips the block at {}, because {} has handled the same {}"
 SAME_NAME = "message under the same name: if they do different work, give each a name of its own"
+OTHER_CONSUMER = "the guard skips a block of {}, because another function has handled the same " + SAME_NAME
 SAME_CALL = "call: do all its work in one block, or enter a block that only reads in assent.outside()"
 SAME_DELIVERY = (
     "one delivery enters the guard at {} again with another value of `{}`, and that block is skipped as a repetition: "
@@ -64,14 +66,6 @@ SAME_WORK = (
     "a {} has the path and body of its {}, and its block has not read `call.op`, so it may have repeated the work "
     "instead of undoing it"
 )
-KEPT_REQUEST = (
-    "a guarded action or try has sent a request to {}, and its compensation sends none.  If that request has changed "
-    "data, undo it too; otherwise send it in assent.outside()"
-)
-KEPT_HOOK = (
-    "a guarded action or try runs a hook such as on_commit() after its own commit, and its compensation has none, so a "
-    "write, task or mail of that hook stays: use the outbox or a confirm"
-)
 UNDONE_OPERATIONS = {"compensate": "action", "cancel": "try"}
 
 
@@ -90,7 +84,7 @@ class Summary(reprlib.Repr):
         if type(x) in (dict, tuple, list, str, int):
             return super().repr1(x, level)
         if code := find_code(x):
-            return f"{code.co_name}:{code.co_firstlineno}"
+            return locate_code(code)
         if hasattr(type(x), "__dataclass_fields__"):
             return self.repr1(getattr(x, "__dict__", None), level)
         return repr(x) if type(x) in (float, decimal.Decimal) else type(x).__name__
@@ -108,7 +102,6 @@ class Recent(collections.OrderedDict[tuple[str, ...], T]):
 summary = Summary()
 entries = Recent[Entry]()
 requests = Recent[int]()  # their hashes
-effects = Recent[tuple[str, bool]]()  # of actions: a service that has got a request, and whether they have hooks
 names = Recent[tuple[str, object]]()  # by message and site, the first consumer's name and header
 entries_lock = threading.RLock()  # a log handler may enter the guard
 consumers: set[CodeType] = set()  # the functions that have entered `consume()`, or have called one that has
@@ -158,14 +151,31 @@ def name_site() -> str:
     return "" if frame is None else f" at {frame.f_globals.get('__name__')}:{frame.f_lineno}"
 
 
-def describe_site(frames: Sequence[FrameType]) -> str:
-    """The function may be a helper, so its caller, its object and the functions that it was given count too."""
+def locate_code(code: CodeType) -> str:
+    """Several lambdas may share a line."""
+    columns = (f":{start}" for _, _, start, _ in code.co_positions() if start) if code.co_name == "<lambda>" else ()
+    return f"{code.co_name}:{code.co_firstlineno}{next(iter(columns), '')}"
+
+
+def identify_code(code: CodeType) -> str:
+    """Without lines and folders, which differ between releases."""
+    names = code.co_names + code.co_freevars if code.co_name == "<lambda>" else ()
+    return " ".join((code.co_filename.rpartition(os.sep)[2], code.co_qualname, *names))
+
+
+def describe_site(frames: Sequence[FrameType]) -> tuple[str, int]:
+    """Return its name in this process, and a checksum for others.
+
+    The function may be a helper, so its caller, its object and the functions that it was given count too.
+    """
     code, variables = frames[0].f_code, frames[0].f_locals
     given = (variables.get(name) for name in (*code.co_varnames[: code.co_argcount], *code.co_freevars))
-    others = filter(None, map(find_code, given))
-    parts = [f"{one.co_name}:{one.co_firstlineno}" for one in (*others, *(frame.f_code for frame in frames[1:2]))]
-    parts += [type(variables["self"]).__name__] if "self" in variables else []
-    return f"{code.co_filename}:{frames[0].f_lineno}" + (f" (with {', '.join(parts)})" if parts else "")
+    others = [*filter(None, map(find_code, given)), *(frame.f_code for frame in frames[1:2])]
+    owner = [type(variables["self"]).__name__] if "self" in variables else []
+    parts = [*map(locate_code, others), *owner]
+    name = f"{code.co_filename}:{frames[0].f_lineno}" + (f" (with {', '.join(parts)})" if parts else "")
+    functions = map(identify_code, (code, *filter(is_application_code, others)))
+    return name, compute_checksum("\n".join([*functions, *owner]))
 
 
 @functools.lru_cache(maxsize=CALLS_MAX)
@@ -187,16 +197,18 @@ def compare_name(call: Call, site: str, header: object, verdict: str) -> None:
         warn_once(OTHER_NAME.format(site))
 
 
-def note_entry(call: Call, verdict: str, header: object = None) -> None:
+def note_entry(call: Call, verdict: str, header: object = None) -> int:
     """Call it before the block.  `header` is the very object that holds a message's id.
 
     A true repetition enters the guard at the same site as the first call.  If it has the same header, it is either a
     test, whose variables are the same too, or a second piece of work for one delivery.
+
+    Return the checksum of the site, or 0 if this process knows the first call and has compared them.
     """
     callers = filter(is_callers_frame, walk_frames())
     if not (frames := list(itertools.islice(callers, 2))):
-        return
-    key, site, values = (make_scoped_key(call), call.branch, call.op), describe_site(frames), {}
+        return 0
+    key, (site, checksum), values = (make_scoped_key(call), call.branch, call.op), describe_site(frames), {}
     if header is not None:
         around = itertools.takewhile(is_application, itertools.chain(frames[1:], callers))
         consumers.update(frame.f_code for frame in (frames[0], *around))
@@ -210,23 +222,19 @@ def note_entry(call: Call, verdict: str, header: object = None) -> None:
         if verdict == "RUN":
             entries[key] = Entry((*(earlier.sites if earlier else ()), site)[-SITES_MAX:], header, values)
     if verdict != "DUPLICATE" or earlier is None:
-        return
+        return checksum
     if site not in earlier.sites:
         warn_once(OTHER_SITE.format(site, earlier.sites[-1], SAME_CALL if header is None else SAME_NAME))
     elif header is earlier.header:
         changed = (name for name, value in values.items() if earlier.values.get(name, value) != value)
         if name := next(itertools.filterfalse(COUNTER.search, changed), ""):
             warn_once(SAME_DELIVERY.format(site, name))
+    return 0
 
 
-def identify_request(call: Call, op: str, target: str) -> tuple[tuple[str, ...], int]:
-    """Return its key and value in `requests`."""
-    return (make_scoped_key(call), call.branch, op), hash((target, bytes(call.body)))
-
-
-def compare_request(call: Call, verdict: str, target: str) -> None:
+def compare_request(call: Call, verdict: str, digest: int) -> None:
     """Two pieces of work may have got one branch name."""
-    key, digest = identify_request(call, call.op, target)
+    key = make_scoped_key(call), call.branch, call.op
     with entries_lock:
         if verdict == "RUN":
             requests[key] = digest
@@ -235,34 +243,12 @@ def compare_request(call: Call, verdict: str, target: str) -> None:
         warn_once(OTHER_REQUEST.format(call.op))
 
 
-def compare_effects(call: Call, service: str, has_hooks: bool) -> None:
-    """After a block that has run.  `service` has got a changing request that is part of no transaction, or is empty."""
-    key = call.xid, call.branch
+def compare_operations(call: Call, digest: int, recorded: int) -> None:
+    """One handler may serve two operations, but must tell them apart.  The block of `call` has not read its `op`."""
     with entries_lock:
-        if call.op in UNDONE_OPERATIONS.values() and (service or has_hooks):
-            effects[key] = service, has_hooks
-        called, had_hooks = effects.pop(key, ("", False)) if call.op in UNDONE_OPERATIONS else ("", False)
-    if called and not service:
-        warn_once(KEPT_REQUEST.format(called))
-    if had_hooks and not has_hooks:
-        warn_once(KEPT_HOOK)
-
-
-@contextlib.contextmanager
-def watch_operation(call: Call, target: str) -> Iterator[None]:
-    """Surrounds the application's block.  One handler may serve two operations, but must then tell them apart."""
-    op = call.op
-    if call.first and (undone := UNDONE_OPERATIONS.get(op)):
-        key, digest = identify_request(call, undone, target)
-        with entries_lock:
-            if requests.get(key) == digest:
-                unread_ops.add(id(call))
-    try:
-        yield
-        if id(call) in unread_ops:
-            warn_once(SAME_WORK.format(op, UNDONE_OPERATIONS[op]))
-    finally:
-        unread_ops.discard(id(call))
+        earlier = recorded or requests.get((make_scoped_key(call), call.branch, UNDONE_OPERATIONS[call.op]))
+    if earlier == digest:
+        warn_once(SAME_WORK.format(call.op, UNDONE_OPERATIONS[call.op]))
 
 
 def check_consumer_write(name: str) -> None:

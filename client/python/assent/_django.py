@@ -1,6 +1,7 @@
 """Joins Django's transaction: the block is the outermost `atomic()` of one database."""
 
 import contextlib
+import functools
 import weakref
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
@@ -15,6 +16,7 @@ from ._django_hooks import REPLACED, Usage, blocks, commit_held_blocks, create_s
 from ._drivers import wrap_connection
 from ._errors import Error, wrap_hook_errors
 from ._foreign import query
+from ._hook_threads import PendingHooks
 from ._local import Local
 from ._overwrites import Overwrites
 from ._scope import current, install_hooks, log, outside, warn_once
@@ -131,11 +133,13 @@ class DjangoLocal(Local):
     def has_hooks(self) -> bool:
         return bool(self.handle.run_on_commit)
 
-    def take_hooks(self) -> Callable[[], None] | None:
+    def take_hooks(self, pending: PendingHooks) -> Callable[[], None] | None:
         hooks, self.handle.run_on_commit = self.handle.run_on_commit, []
         tables = None if (scope := current.get()) is None else scope.tables
         if tables is not None and self._usage.has_changed_hook():
             tables.report(CHANGED, may_refuse=False)
+        if is_recorded := bool(hooks) and self.xa_branch is not None:
+            self.before_commit[pending] = functools.partial(pending.record, self.database)
 
         def run_hooks() -> None:
             for _, hook, is_robust in hooks:
@@ -147,6 +151,10 @@ class DjangoLocal(Local):
                     log.exception("an on_commit() hook of a joined request has failed")
                     if not is_robust:
                         break
+            with contextlib.suppress(Exception), outside(independent=True):  # the account may lack DELETE
+                if is_recorded:
+                    with connections[self.handle.alias].cursor() as cursor:
+                        pending.finish(cursor)
             connections.close_all()
 
         return run_hooks if hooks else None

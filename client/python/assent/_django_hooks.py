@@ -35,7 +35,7 @@ from ._errors import Error
 from ._foreign import SERVERS, Server, Watch, has_written, is_insert, query
 from ._handler import current_handler
 from ._held_blocks import check_unlock
-from ._local import check_other_connection, enlisted, finish_results, follow_statement
+from ._local import check_other_connection, enlisted, finish_results, follow_failure, follow_statement
 from ._local_settings import LocalSettings
 from ._missed_rows import forget_transaction
 from ._savepoints import Effect, Span, find_scope, record_effect
@@ -247,15 +247,16 @@ def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **option
         result = send_statement(execute, cursor, *args, **options)
     except DatabaseError:
         check_other_connection(wrapper.connection, wrapper.vendor, wrapper.settings_dict["NAME"], sql, None)
-        if scope is not None:
-            record_effect(scope, Effect("failed statement", "", wrapper, may_exist=is_insert(sql)))
+        follow_failure(wrapper, wrapper.connection, sql, args[1:2])
         raise
     is_write = has_written(cursor.cursor, sql)
     check_other_connection(wrapper.connection, wrapper.vendor, wrapper.settings_dict["NAME"], sql, is_write)
     is_write &= wrapper.in_atomic_block
     if scope is not None:
         rows = cursor.cursor.rowcount if getattr(execute, "__name__", "") == "_execute" else -1
-        follow_statement(wrapper, wrapper.connection, lambda: describe_alias(wrapper), sql, is_write, rows, is_of_orm)
+        follow_statement(
+            wrapper, wrapper.connection, lambda: describe_alias(wrapper), sql, args[1:2], is_write, rows, is_of_orm
+        )
     if is_write:
         if wrapper in blocks and scope is not None:
             record_effect(scope, Effect("write", f"a write to {describe_alias(wrapper)}", wrapper))
@@ -543,6 +544,14 @@ def defer_close(original: Callable[[Any], None], wrapper: Any) -> None:
         original(wrapper)
 
 
+def close_if_obsolete(original: Callable[[Any], None], wrapper: Any) -> None:
+    """close_old_connections() would take the transaction of a block for one that was left open by mistake."""
+    usage, block = blocks.get(wrapper), (scope := current.get()) and scope.block
+    is_working = usage and block and block.is_open and not usage.is_autocommit_expected(wrapper)
+    if not is_working or is_incidental({"django.dispatch.dispatcher"}):  # at the end of a request, it is a mistake
+        original(wrapper)
+
+
 def finish_close(wrapper: Any) -> None:
     """The view expects a new connection, perhaps to another database."""
     if (usage := blocks.get(wrapper)) and usage.is_closing and (handler := current_handler.get()):
@@ -602,6 +611,7 @@ replace_method(BaseDatabaseWrapper, "rollback", roll_back)
 replace_method(BaseDatabaseWrapper, "set_rollback", set_rollback)
 replace_method(BaseDatabaseWrapper, "connect", connect)
 replace_method(BaseDatabaseWrapper, "close", defer_close)
+replace_method(BaseDatabaseWrapper, "close_if_unusable_or_obsolete", close_if_obsolete)
 replace_method(BaseDatabaseWrapper, "ensure_connection", ensure_connection)
 replace_method(BaseDatabaseWrapper, "_close", close)
 replace_method(HttpResponseBase, "close", close_response)

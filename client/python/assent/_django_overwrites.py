@@ -1,4 +1,4 @@
-"""Shows Django's loads and saves to `_overwrites`.  This module replaces two methods when it is imported."""
+"""Shows Django's loads and saves to `_overwrites`.  This module replaces three methods when it is imported."""
 
 import copy
 import decimal
@@ -9,11 +9,11 @@ from typing import Any
 
 from django.db import connections, router
 from django.db.models import Model, QuerySet
-from django.db.models.signals import pre_save
+from django.db.models.signals import post_save, pre_save
 
 from ._call_sites import early_loads
 from ._handler_scope import HandlerScope
-from ._local import find_overwrites
+from ._local import find_overwrites, find_replaced
 from ._methods import replace_method
 from ._overwrites import ROWS_MAX, RowKey, is_comparable
 from ._scope import Block, current, warn_once
@@ -92,6 +92,28 @@ def check_save(sender: Any, instance: Any, using: str, update_fields: Collection
         overwrites.compare(connections[using], key, [loaded[name] for name in names], read_row)
 
 
+def note_save(instance: Any, using: str, created: bool, update_fields: Collection[str] | None, **_: object) -> None:
+    if current.get() is None or (replaced := find_replaced(driver := connections[using].connection)) is None:
+        return
+    meta, overwrites = instance._meta, find_overwrites(driver)
+    names = [
+        one.attname for one in meta.concrete_fields if not update_fields or {one.name, one.attname} & {*update_fields}
+    ]
+    key, values = (meta.db_table, repr(instance.pk)), {name: vars(instance).get(name) for name in names}
+    if created:
+        replaced.note_object(key, None, values)
+    elif overwrites is not None and (loaded := overwrites.loaded.get(key)):
+        replaced.note_object(key, {name: loaded[name] for name in names if name in loaded}, values)
+
+
+def note_deletion(delete: Any, instance: Any, /, *args: Any, **options: Any) -> Any:
+    """A receiver of the signal would make each query's delete() load its objects."""
+    is_watched = current.get() is not None and instance._state.db in connections
+    if is_watched and (replaced := find_replaced(connections[instance._state.db].connection)):
+        replaced.note_object((instance._meta.db_table, repr(instance.pk)), vars(instance), None)
+    return delete(instance, *args, **options)
+
+
 def bulk_update(update: Any, rows: Any, objs: Iterable[Any], fields: Iterable[str], *args: Any, **options: Any) -> Any:
     """It sends no signal."""
     if current.get() is not None:
@@ -103,5 +125,7 @@ def bulk_update(update: Any, rows: Any, objs: Iterable[Any], fields: Iterable[st
 
 
 replace_method(QuerySet, "bulk_update", bulk_update)
+replace_method(Model, "delete", note_deletion)
 Model.from_db = classmethod(from_db)  # type: ignore[arg-type]
 pre_save.connect(check_save)
+post_save.connect(note_save)

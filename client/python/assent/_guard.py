@@ -7,8 +7,9 @@ import re
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 
 from ._blocking import make_blocking, make_blocking_context
-from ._call import ID_BYTES_MAX, Call, Request, parse_call, read_headers, verify_signature
-from ._call_sites import check_name, compare_request, early_loads, is_unfinished, note_entry, watch_operation
+from ._call import ID_BYTES_MAX, Call, Request, parse_call, read_headers, unread_ops, verify_signature
+from ._call_notes import compute_checksum
+from ._call_sites import check_name, compare_request, early_loads, is_unfinished, note_entry
 from ._database import GUARD_TABLE, check_table_name
 from ._driver_writes import check_consumer, watch_consumer
 from ._error_responses import OF_CALL, OF_DELIVERY, find_outcome
@@ -182,7 +183,7 @@ class AsyncGuard(BaseGuard):
             block.is_message = call.op == "action" and read_headers(request).get("mode") == "MESSAGE"
             uncommitted[source] = uncommitted.pop(None, self._is_strict)  # it replaces an earlier attempt
             async with block.run(note_commit, self._strict, handler) as verdict:
-                compare_request(call, verdict, request.target)
+                compare_request(call, verdict, digest := compute_checksum(request.target, call.body))
                 if of_call and verdict in ("DUPLICATE", "EMPTY"):
                     of_call.has_skipped = True
                 if verdict == "EMPTY" and read_headers(request).get("action") == "SUCCESS":
@@ -206,8 +207,12 @@ class AsyncGuard(BaseGuard):
                 if verdict not in REFUSALS:
                     opened = local.database.connection if is_connector(connection) else connection
                     admitted = dataclasses.replace(call, first=verdict == "RUN", connection=opened)
-                    with watch_operation(admitted, request.target):
+                    unread_ops.add(id(admitted))
+                    try:
                         yield admitted
+                        block.checksum = digest if id(admitted) in unread_ops else 0
+                    finally:
+                        unread_ops.discard(id(admitted))
                     returning = block if verdict == "RUN" else None
             if verdict == "RUN":
                 request._response.first_blocks[self._table, source] = handler
@@ -241,7 +246,7 @@ class AsyncGuard(BaseGuard):
         async with block.run(None, self._strict, None) as verdict:
             if verdict in REFUSALS:
                 raise Error("CORRUPT", f"the guard row of the message {call.xid} is not that of a delivery")
-            note_entry(call, verdict, header)
+            block.checksum = note_entry(call, verdict, header)
             early_loads.set({})
             yield verdict == "RUN"
         is_unfinished.set(False)

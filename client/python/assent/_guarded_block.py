@@ -7,7 +7,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 
 from ._blocking import is_blocking, shield
 from ._call import Call, make_scoped_key
-from ._call_sites import compare_effects, early_loads
+from ._call_notes import CHECKSUM, HAS_HOOKS, HAS_REQUEST, admit_record, compare_effects, read_note, write_note
+from ._call_sites import OTHER_CONSUMER, compare_operations, early_loads
 from ._database import ENDED, Database
 from ._enclosing import check_inner_block
 from ._errors import Error, Refused
@@ -215,6 +216,7 @@ class GuardedBlock:
     register: Callable[[], Awaitable[Call]] | None = None  # replaces the call, once the transaction has begun
     expects_change = True  # the compensation cannot tell whether there was one
     stored_token = 0
+    checksum = 0  # of a consumer's functions, or of the request if the block has not read its operation
     is_committed = False
     _may_be_partial = False  # a `return` has left it after a write
     _is_refused = _is_held = False
@@ -340,8 +342,11 @@ class GuardedBlock:
                 elif self.expects_change and not may_have_written and has_only_counted_writes(scope, local.owner):
                     warn_once(NO_ROW)
                 check_losses(scope)
-                if self.is_delivered and not self.is_message:
-                    self._check_effects(scope)
+            with local._translate_errors():
+                if self._call.branch.startswith("consumer:"):
+                    await self._check_consumer(verdict)
+                elif verdict == "RUN" and self.is_delivered and not self.is_message:
+                    await self._check_effects(scope)
             if self._before_commit is not None and verdict == "RUN":
                 await self._before_commit()
             if handler is not None and verdict == "RUN":
@@ -419,13 +424,30 @@ class GuardedBlock:
                 warn = functools.partial(warn_once, IDLE_CALLBACK.format(self._call.op))
                 warn() if handler is None else handler.doubt_success(warn)
 
-    def _check_effects(self, scope: Block) -> None:
+    async def _check_consumer(self, verdict: str) -> None:
+        database, call = self._local.database, self._call
+        if self.checksum and verdict == "RUN" and admit_record(self.checksum):
+            await write_note(database, self._table, call, self.checksum)
+        is_unknown = self.checksum and verdict == "DUPLICATE"
+        if is_unknown and await read_note(database, self._table, call) not in (0, self.checksum):
+            warn_once(OTHER_CONSUMER.format(call.branch))
+
+    async def _check_effects(self, scope: Block) -> None:
         """Those outside the database.  A compensation may also undo them with a message, or in `outside()`."""
-        local = self._local
-        if scope.has_called_listed and local.parent:
+        local, call = self._local, self._call
+        effects = HAS_REQUEST * bool(scope.called_service) | HAS_HOOKS * local.has_hooks()
+        if local.undone_xid:
+            note = await read_note(local.database, self._table, call)
+            if self.checksum:
+                compare_operations(call, self.checksum, note & CHECKSUM)
+            if not (scope.has_declared_work or local.before_commit):
+                compare_effects("a guarded action or try", note, effects)
+        elif local.parent and scope.has_called_listed:
             warn_once(NOT_JOINED)
-        elif not (local.undone_xid and (scope.has_declared_work or local.before_commit)):
-            compare_effects(self._call, scope.called_service, local.has_hooks())
+        elif local.parent and (
+            effects or (self.checksum and (call.token or call.incarnation) and admit_record(call.op))
+        ):
+            await write_note(local.database, self._table, call, effects | self.checksum)
 
     def _report_idleness(self) -> None:
         if self._idleness:

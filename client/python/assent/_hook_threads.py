@@ -7,12 +7,15 @@ import asyncio
 import contextlib
 import contextvars
 import math
+import secrets
 import threading
 import time
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from ._database import Database
 from ._methods import replace_if_imported
+from ._rows import CONFIRMED
 from ._scope import log
 
 NAME = "assent-hooks"
@@ -20,6 +23,32 @@ WAITING = (
     "the shutdown waits for the hooks of %d joined requests (%s), which are lost if the process is killed before "
     "their callers commit: use the outbox for work that must not be lost"
 )
+LOST = (
+    "the hooks of %r have not finished although that joined request has committed, probably because its process was "
+    "killed: make up for their work, and use the outbox for work that must not be lost"
+)
+
+
+class PendingHooks:
+    """A guard row that commits with a request, and stays until its hooks have run.  Its token says when that is due."""
+
+    def __init__(self, table: str, xid: str, seconds: float) -> None:
+        self._table, self._due = table, int(time.time() + seconds)
+        self._branch = f"{secrets.token_hex(4)} {xid[:100]}"  # two aliases may share the table
+
+    async def record(self, database: Database) -> None:
+        await database.execute(database.UPSERT.format(table=self._table), NAME, self._branch, CONFIRMED, self._due)
+
+    def finish(self, cursor: Any) -> None:
+        """Remove the row, and report those that are overdue.  Each statement of `cursor` commits by itself."""
+        delete = f"delete from {self._table} where xid = %s and branch = %s"
+        cursor.execute(delete, [NAME, self._branch])
+        cursor.execute(
+            f"select branch from {self._table} where xid = %s and token < %s limit 100", [NAME, int(time.time())]
+        )
+        for (branch,) in cursor.fetchall():
+            log.error(LOST, branch.partition(" ")[2])
+            cursor.execute(delete, [NAME, branch])
 
 
 def start_hooks(run_hooks: Callable[[], None], xid: str) -> None:

@@ -19,15 +19,26 @@ from ._call_sites import check_consumer_write
 from ._database import ENDED, Database, list_classes
 from ._drivers import is_connection, wrap_connection
 from ._errors import Error
-from ._foreign import read_error_code
+from ._foreign import is_insert, read_error_code
 from ._handler import current_handler
 from ._handler_scope import get_handler_scope
+from ._hook_threads import PendingHooks
 from ._late_tasks import watch_connection
 from ._local_settings import LocalSettings
 from ._missed_rows import COMMITTING, MissedRows, check_lastval, note_outside_result
 from ._mysql import ABORTING_ERRORS, ER_SP_DOES_NOT_EXIST
 from ._overwrites import Overwrites
-from ._savepoints import Effect, Markers, find_scope, follow_savepoints, parse_savepoints
+from ._replaced_values import ReplacedValues
+from ._savepoints import (
+    Effect,
+    Markers,
+    find_scope,
+    follow_savepoints,
+    note_repetition,
+    parse_savepoints,
+    record_effect,
+    watch_miss,
+)
 from ._scope import Block, current, is_incidental, warn_once
 from ._sql_text import WRITE, calls_routine, has_writing_clause, read_start, reads_catalog
 from ._unseen_writes import TableUsage, check_outside_rows
@@ -43,6 +54,8 @@ MISSED = (
     "a block has added to or subtracted from no row of {}, or that update has failed, but commits its other work: "
     "check the update's number of rows, and let its error pass.  If that is intended, run it in assent.outside()"
 )
+DEADLOCK = "a deadlock or conflict has rolled back the entire branch, with its savepoints"
+INTERRUPTION = "a cancellation or timeout has interrupted a statement, so the connection is closed with all its work"
 SKIPPED_ROWS = (
     "a compensation or cancel reads with SKIP LOCKED, so it may leave a row that is locked as it is, but counts as "
     "done: wait for the locks"
@@ -64,6 +77,10 @@ def find_overwrites(driver: object) -> Overwrites | None:
     return None if (local := enlisted.get(id(driver))) is None else local.overwrites
 
 
+def find_replaced(driver: object) -> ReplacedValues | None:
+    return None if (local := enlisted.get(id(driver))) is None else local.replaced
+
+
 def is_at_branch(driver: object) -> bool:
     return (local := enlisted.get(id(driver))) is not None and local.is_at_branch
 
@@ -78,8 +95,6 @@ def check_other_connection(driver: object, kind: str, name: object, sql: object,
     check_lastval(driver, sql)
     if is_other:
         note_outside_result(driver, sql, has_written)
-    elif has_written is None:
-        enlisted[id(driver)].note_failure(str(sql))
     if (scope := current.get()) is not None and scope.tables is not None and is_other and not reads_catalog(sql):
         scope.tables.check_outside(f"{'postgresql' if kind == 'postgresql' else 'mysql'}:{name}")
     if has_written and is_other and (of_call := get_handler_scope()) and not is_incidental():
@@ -90,11 +105,21 @@ def check_other_connection(driver: object, kind: str, name: object, sql: object,
         check_consumer_write(f"the database {name!r}")
 
 
+def follow_failure(connection: object, driver: object, sql: object, values: object) -> None:
+    """A framework is handling the error of a statement."""
+    effect = Effect("failed statement", "", connection, may_exist=is_insert(sql))
+    if (scope := find_scope()) is not None:
+        record_effect(scope, effect)
+    if (local := enlisted.get(id(driver))) is not None:
+        local.note_failure(str(sql), values, effect)
+
+
 def follow_statement(
     connection: object,
     driver: object,
     label: Callable[[], str],
     sql: object,
+    values: object,
     is_write: bool,
     rows: int,
     is_timeless: Callable[[], bool],
@@ -122,6 +147,8 @@ def follow_statement(
             is_harmless = local.transactions > 1 and not local.has_snapshot() and is_timeless()
             local.writing_transactions = (local.writing_transactions or 1) if is_harmless else local.transactions
         local.note_row_count(str(sql), is_write)
+        if attempts := local.failures.get(str(sql)):
+            note_repetition(attempts.pop(repr(values), []))
         if local.undone_xid and "skip locked" in str(sql).lower():
             warn_once(SKIPPED_ROWS)
         local.database.note_statement(str(sql))
@@ -180,7 +207,11 @@ class Local:
         self.is_autocommit = False  # the sessions of such a handler need no commit(), so they get no savepoint
         self.written_tables: dict[str, bool] | None = None  # of a step or callback, with whether it changed old rows
         self.inner_tables: dict[str, bool] = {}  # the same of the steps that its step has called
+        self.deleted_tables: set[str] = set()  # those of the written tables from which it has deleted rows
+        self.replaced: ReplacedValues | None = None  # of a step with a result, or its compensation
         self.missed = MissedRows()
+        self.failures: dict[str, dict[str, list[Effect]]] = {}  # by statement and values
+        self.loss = ""  # why it has ended, which the application may have caught
         self.overwrites: Overwrites | None = None  # of a step or callback
         self._earlier_changes: int | None = None
         self.xa_branch: Call | None = None
@@ -188,10 +219,11 @@ class Local:
         self.parent: Call | None = None  # a global transaction that may undo this one after its commit
         self.before_commit: dict[object, Callable[[], Awaitable[None]]] = {}  # they follow all other statements
 
-    def note_row_count(self, sql: str, has_written: bool | None) -> None:
+    def note_row_count(self, sql: str, has_written: bool | None, failure: Effect | None = None) -> None:
         """`has_written` is None if the statement has failed."""
         if has_written or self.written_tables is not None or find_scope() is not None:  # not in `outside()`
-            self.missed.note_result(sql, has_written)
+            watch = functools.partial(watch_miss, self.owner, failure) if self.has_framework else None
+            self.missed.note_result(sql, has_written, watch)
         written = self.written_tables
         if written is not None and has_written is not None and (found := WRITE.match(read_start(sql))):
             is_update = found[0].startswith("update")
@@ -203,15 +235,23 @@ class Local:
                 )
             if has_written or not is_update:
                 written[found[1]] = written.get(found[1]) or is_change
+            if is_change and not is_update:
+                self.deleted_tables.add(found[1])
+            if is_change and self.replaced is not None:
+                self.replaced.note_update(found[1])
 
-    def note_failure(self, sql: str) -> None:
+    def note_failure(self, sql: str, values: object, effect: Effect) -> None:
         """A framework is handling the error of `sql`.  SQLAlchemy does so in a greenlet, which can await a driver."""
-        self.note_row_count(sql, None)
+        self.note_row_count(sql, None, effect)
+        self.failures.setdefault(sql, {}).setdefault(repr(values), []).append(effect)
         if self.usage is not None:
             self.usage.note_rows(-1)
         if (error := sys.exception()) is not None and error.args[:1] in ABORTING_ERRORS:
             wait = sys.modules["sqlalchemy"].util.await_only if self.database.is_async else run
             wait(self.database.note_error(error))
+            self.loss = DEADLOCK
+        elif isinstance(error, asyncio.CancelledError):
+            self.loss = INTERRUPTION
 
     def report_missed_rows(self) -> None:
         for table in self.missed.list_tables():
@@ -394,7 +434,7 @@ class Local:
     def has_hooks(self) -> bool:
         return False
 
-    def take_hooks(self) -> Callable[[], None] | None:
+    def take_hooks(self, pending: PendingHooks) -> Callable[[], None] | None:
         """Remove the hooks, if there are some that another thread can run later, and return a function that does."""
         return None
 

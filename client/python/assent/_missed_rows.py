@@ -4,6 +4,7 @@ import contextlib
 import dataclasses
 import re
 import sys
+from collections.abc import Callable
 from typing import Any
 
 from ._database import list_classes
@@ -37,21 +38,25 @@ class MissedRows:
 
     def __init__(self, counts_all: bool = False) -> None:
         self._counts_all = counts_all
-        self._unmatched: set[str] = set()
-        self._failed: set[str] = set()
+        # By table, and whether they have failed.  Each tells whether the application has handled it.
+        self._misses: dict[tuple[str, bool], list[Callable[[], bool]]] = {}
 
     def __bool__(self) -> bool:
-        return bool(self._unmatched or self._failed)
+        return bool(self._misses and self.list_tables())
 
-    def note_result(self, sql: str, has_written: bool | None) -> None:
-        """`has_written` is None if the statement has failed."""
-        if (has_written and not self) or not (found := WRITE.match(read_start(sql))):
+    def note_result(
+        self, sql: str, has_written: bool | None, watch: Callable[[], Callable[[], bool]] | None = None
+    ) -> None:
+        """`has_written` is None if the statement has failed.  `watch` is called for a miss, and returns its entry."""
+        if (has_written and not self._misses) or not (found := WRITE.match(read_start(sql))):
             return
         if not found[0].startswith(("update", "delete")):
             if has_written is not None:  # the update was the first half of an upsert
-                self._unmatched.discard(found[1])
+                self._misses.pop((found[1], False), None)
         elif found[0].startswith("update") and not has_written and self._counts(sql.lower()):
-            (self._failed if has_written is None else self._unmatched).add(found[1])
+            misses = self._misses.setdefault((found[1], has_written is None), [])
+            if misses[-1:] != [bool]:  # which stands for one that nothing can excuse
+                misses.append(watch() if watch else bool)
 
     def _counts(self, sql: str) -> bool:
         if self._counts_all:
@@ -59,7 +64,7 @@ class MissedRows:
         return INCREMENT.search(split_condition(sql)[0]) is not None
 
     def list_tables(self) -> list[str]:
-        return sorted(self._unmatched | self._failed)
+        return sorted({table for (table, _), misses in self._misses.items() if not all(one() for one in misses)})
 
 
 @dataclasses.dataclass

@@ -10,6 +10,7 @@ release keeps it.  A savepoint of our own could not be the marker, because a rel
 """
 
 import dataclasses
+import functools
 import itertools
 import re
 import secrets
@@ -56,6 +57,8 @@ class Effect:
     may_exist: bool = False  # a failed insert, by which an application may only ask whether the row exists
     savepoint: str = ""  # the first that has rolled back around it
     is_counted: bool = False  # by the server, and PostgreSQL also counts a write that matches no row
+    is_repeated: bool = False  # it has failed, and then succeeded with the same values
+    rollbacks: tuple[object, ...] = ()  # the connections on which a savepoint around it has rolled back
 
 
 def find_scope() -> Scope | None:
@@ -106,6 +109,9 @@ class Span:
     def roll_back(self, connection: object) -> None:
         self.undo(connection)
         self.abandon()
+        for effect in self._list_all():
+            if connection not in effect.rollbacks:
+                effect.rollbacks += (connection,)
 
 
 def may_change_savepoints(sql: str) -> bool:
@@ -173,6 +179,39 @@ def is_kept_work(effect: Effect) -> bool:
     return effect.kind in ("step", "request", "write") and not effect.is_undone
 
 
+def note_repetition(failures: list[Effect]) -> None:
+    """Their statement has now succeeded.  After work elsewhere, that is another item rather than a retry."""
+    remaining = set(map(id, failures))
+    for effect in reversed(scope.effects[-1]) if (scope := find_scope()) else ():
+        if not remaining or (is_kept_work(effect) and effect.connection is not failures[0].connection):
+            return
+        effect.is_repeated |= id(effect) in remaining
+        remaining.discard(id(effect))
+
+
+def is_handled(attempt: Effect, scope: Scope) -> bool:
+    """Whether a statement that has failed or matched no row was repeated, or its item was given up in each database.
+
+    An error rolls its own savepoint back, so that alone shows nothing.  No savepoint covers a step or request.
+    """
+    if attempt.is_repeated or not attempt.is_undone:
+        return attempt.is_repeated
+    others = [one._owner for one in scope.markers[-1] if one._owner is not attempt.connection]
+    is_deliberate = bool(others) or attempt.kind != "failed statement"
+    is_covered = is_deliberate and all(other in attempt.rollbacks for other in others)
+    return is_covered and not any(one.kind in ("step", "request") for one in scope.effects[-1])
+
+
+def watch_miss(connection: object, failure: Effect | None) -> Callable[[], bool]:
+    """An update has failed or matched no row.  Return what tells whether the application has handled that."""
+    if (scope := find_scope()) is None:
+        return bool
+    attempt = failure or Effect("statement", "", connection)
+    if failure is None:
+        record_effect(scope, attempt)
+    return functools.partial(is_handled, attempt, scope)
+
+
 def list_lone_failures(effects: list[Effect], connection: object) -> list[Effect]:
     """Omits those whose item of work has been rolled back on another connection too."""
     failures: list[Effect] = []
@@ -201,7 +240,7 @@ def check_caught_errors(block: Block) -> None:
     effects = block.effects[-1]
     for markers in block.markers[-1] if any(effect.kind == "failed statement" for effect in effects) else ():
         own = [effect for effect in effects if effect.connection is markers._owner]
-        failures = list_lone_failures(effects, markers._owner)
+        failures = [one for one in list_lone_failures(effects, markers._owner) if not is_handled(one, block)]
         has_undone_write = any(effect.kind == "write" and effect.is_undone for effect in own)
         if any(has_undone_write or not failure.may_exist for failure in failures) and any(
             is_kept_work(one) and one.connection is not markers._owner for one in effects

@@ -115,9 +115,19 @@ class ConnectionLocal(Local):
     async def call_framework(self, function: Callable[[], object]) -> None:
         await self._call(function)
 
-    def has_snapshot(self) -> bool:
+    def _get_isolation(self) -> object:
         level = self._connection.get_execution_options().get("isolation_level")
-        return super().has_snapshot() and (level or self._connection.default_isolation_level) == "REPEATABLE READ"
+        return level or self._connection.default_isolation_level
+
+    def has_snapshot(self) -> bool:
+        return super().has_snapshot() and self._get_isolation() == "REPEATABLE READ"
+
+    def count_transaction(self) -> None:
+        """Sessions that have only read, such as that of a dependency which loads the user, leave nothing behind."""
+        has_locked = self.usage is not None and self.usage.locks is not None and self.usage.locks.has_locked
+        has_traces = self.has_written or self.has_hidden_write or has_locked
+        if has_traces or not self.transactions or self._get_isolation() != "READ COMMITTED":
+            super().count_transaction()
 
     def list_listeners(self) -> list[object]:
         engine = self._connection.engine

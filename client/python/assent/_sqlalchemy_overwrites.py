@@ -8,10 +8,10 @@ from typing import Any
 
 from sqlalchemy import BigInteger, Connection, Integer, Numeric, bindparam, event, inspect, select
 from sqlalchemy.orm import Mapper, PassiveFlag
-from sqlalchemy.orm.attributes import get_history
+from sqlalchemy.orm.attributes import get_history, instance_dict
 from sqlalchemy.sql.expression import RollbackToSavepointClause
 
-from ._local import find_markers, find_overwrites, is_at_branch
+from ._local import find_markers, find_overwrites, find_replaced, is_at_branch
 from ._overwrites import Overwrites, Reader, RowKey, is_comparable
 from ._scope import warn_once
 from ._sqlalchemy_internals import is_row_update
@@ -111,11 +111,33 @@ class RowCheck:
 def note_insert(mapper: Any, connection: Connection, instance: object) -> None:
     if (overwrites := find_overwrites(connection.connection.driver_connection)) is not None:
         overwrites.held.add(identify_row(mapper, instance))
+    if replaced := find_replaced(connection.connection.driver_connection):
+        replaced.note_object(identify_row(mapper, instance), None, instance_dict(instance))
+
+
+@event.listens_for(Mapper, "before_delete")
+def note_deletion(mapper: Any, connection: Connection, instance: object) -> None:
+    if replaced := find_replaced(connection.connection.driver_connection):
+        replaced.note_object(identify_row(mapper, instance), instance_dict(instance), None)
+
+
+def list_replaced(mapper: Any, instance: Any) -> dict[str, object]:
+    """The loaded values of the attributes that its update will set to another plain value."""
+    unmodified = inspect(instance).unmodified
+    return {
+        name: history.deleted[0]
+        for name in mapper.column_attrs.keys()  # noqa: SIM118  (it iterates over its values)
+        if name not in unmodified
+        and (history := get_history(instance, name, PassiveFlag.PASSIVE_NO_INITIALIZE)).deleted
+        and all(map(is_comparable, (*history.deleted, *history.added)))
+    }
 
 
 @event.listens_for(Mapper, "before_update")
 def check_update(mapper: Any, connection: Connection, instance: object) -> None:
     driver = connection.connection.driver_connection
+    if replaced := find_replaced(driver):
+        replaced.note_object(identify_row(mapper, instance), list_replaced(mapper, instance), instance_dict(instance))
     if mapper.version_id_col is not None:
         if mapper.version_id_generator and isinstance(mapper.version_id_col.type, Integer) and is_at_branch(driver):
             warn_once(REUSED_VERSION.format(mapper.class_.__name__))
@@ -125,15 +147,7 @@ def check_update(mapper: Any, connection: Connection, instance: object) -> None:
     state: Any = inspect(instance)
     if not overwrites.needs_check(key := identify_row(mapper, instance), has_identity_map=True):
         return
-    unmodified = state.unmodified
-    loaded = {
-        name: history.deleted[0]
-        for name in mapper.column_attrs.keys()  # noqa: SIM118  (it iterates over its values)
-        if name not in unmodified
-        and (history := get_history(instance, name, PassiveFlag.PASSIVE_NO_INITIALIZE)).deleted
-        and all(map(is_comparable, (*history.deleted, *history.added)))
-    }
-    if not loaded:
+    if not (loaded := list_replaced(mapper, instance)):
         return
     check = RowCheck(overwrites, connection, mapper, state.identity, key, loaded)
     if isinstance(earlier := vars(connection).get("execute"), RowCheck):

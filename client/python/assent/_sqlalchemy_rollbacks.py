@@ -16,8 +16,8 @@ from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
 from . import _sqlalchemy_overwrites  # noqa: F401  (for its listeners)
 from ._blocking import identify_caller
 from ._enclosing import Enclosing
-from ._foreign import has_written, is_insert
-from ._local import check_other_connection, enlisted, find_markers, finish_results, follow_statement
+from ._foreign import has_written
+from ._local import check_other_connection, enlisted, find_markers, finish_results, follow_failure, follow_statement
 from ._methods import name_calling_module, replace_method
 from ._missed_rows import ENDED_BY_DRIVER, forget_transaction, get_outside_transaction, transactions
 from ._savepoints import Effect, Span, check_last_call, find_scope, record_effect
@@ -310,7 +310,9 @@ def record_write(connection: Connection, cursor: Any, sql: str, parameters: obje
     check_other_connection(driver, connection.dialect.name, connection.engine.url.database, sql, is_write)
     if scope is not None:
         rows, is_plain = -1 if many else cursor.rowcount, functools.partial(has_only_given_values, context)
-        follow_statement(connection, driver, lambda: describe_engine(connection.engine), sql, is_write, rows, is_plain)
+        follow_statement(
+            connection, driver, lambda: describe_engine(connection.engine), sql, parameters, is_write, rows, is_plain
+        )
     if not is_write:
         is_empty_write = cursor.rowcount == 0 and read_start(sql, 6) in ("update", "delete")
         if is_empty_write and connection.dialect.name in ("mysql", "mariadb") and (markers := find_markers(driver)):
@@ -352,13 +354,14 @@ listen_to_closing(check_results)
 
 @event.listens_for(Engine, "handle_error")
 def record_failure(context: ExceptionContext) -> None:
+    driver = None
     if (connection := context.connection) is not None and not connection.closed and not connection.invalidated:
         driver, engine = connection.connection.driver_connection, connection.engine
         check_other_connection(driver, engine.dialect.name, engine.url.database, context.statement, None)
         if context.statement is None and context.execution_context is None:  # no rollback follows a failed commit
             report_rollback(connection.get_transaction())
-    if (scope := find_scope()) is not None and context.connection is not None:
-        record_effect(scope, Effect("failed statement", "", context.connection, may_exist=is_insert(context.statement)))
+    if connection is not None:
+        follow_failure(connection, driver, context.statement, context.parameters)
 
 
 def run_rollback_hooks(connection: Connection, transaction: object) -> None:

@@ -11,12 +11,12 @@ from types import FrameType
 from typing import Any
 
 from ._call import Call
+from ._call_notes import HAS_HOOKS, admit_record
 from ._declaration import Declaration, Function
 from ._local import Local
 from ._savepoints import NoWrite
 from ._scope import Block, current, warn_once, warn_or_refuse
 
-RECORDED_CALLS = 1000  # of each step with each set of tables, because a record costs a round trip
 TRACED_CALLS = 20
 NAMES_MAX = 100  # of a step's tables that a process remembers
 # A token has a field for each table: its checksum, and one bit for whether the step has updated or deleted rows.
@@ -24,13 +24,11 @@ FIELD_BITS, FIELDS = 10, 6
 FIELD_MAX = (1 << FIELD_BITS) - 1
 IS_RECORDED = 1 << FIELD_BITS * FIELDS
 HAS_MASK = IS_RECORDED << 1  # earlier releases have used the lower bits in another way
-HAS_HOOKS = IS_RECORDED << 2
 NOT_UNDONE = (
     "{} has changed no row although its step has written, but counts as done: check that its `result` names the rows.  "
     "An object has no generated key before a flush, or after bulk_create() on MySQL"
 )
 
-recorded: collections.Counter[tuple[Declaration, int]] = collections.Counter()
 traced: collections.Counter[Declaration] = collections.Counter()
 # What this process has seen of each step: the tables of all its calls, and those of its inner steps.
 own_tables: dict[Declaration, set[str]] = collections.defaultdict(set)
@@ -68,19 +66,17 @@ def decode_tables(token: int) -> dict[int, bool]:
 async def record_tables(declaration: Declaration, call: Call, local: Local, guard_table: str) -> None:
     """A step leaves the tables that it has written in the token of its guard row, for a compensation in any process.
 
-    Its result may tell the compensation of any of them, so such a step only records that there are none.  One
-    more bit says that it has hooks.
+    One more bit says that it has hooks.
     """
     tables = local.written_tables or {}
     if len(own_tables[declaration]) + len(inner_tables[declaration]) < NAMES_MAX:
         own_tables[declaration].update(tables)
         inner_tables[declaration].update(local.inner_tables)
-    is_telling = (not tables and local.has_statements) if declaration.keeps_result else 0 < len(tables) <= FIELDS
+    is_telling = len(tables) <= FIELDS if tables else declaration.keeps_result and local.has_statements
     token = HAS_HOOKS if local.has_hooks() else 0
     if is_telling and not local.has_hidden_write and not declaration.always_compensates:
         token |= encode_tables(tables)
-    if token and recorded[declaration, token] < RECORDED_CALLS:
-        recorded[declaration, token] += 1
+    if token and admit_record((declaration, token)):
         sql = f"update {guard_table} set token = ? where xid = ? and branch = ?"
         await local.database.execute(sql, token, call.xid, call.branch)
 
@@ -94,15 +90,6 @@ def check_missed_rows(declaration: Declaration, op: str, local: Local) -> None:
         )
 
 
-def compare_hooks(declaration: Declaration, token: int, local: Local) -> None:
-    """Before the commit of a compensation."""
-    if token & HAS_HOOKS and not local.has_hooks():
-        warn_once(
-            f"the step {declaration.name} runs a hook such as on_commit() after its own commit, and its compensation "
-            "has none, so a task or mail of that hook stays: use the outbox or a confirm"
-        )
-
-
 def compare_tables(declaration: Declaration, token: int, local: Local) -> None:
     """After a compensation.  It may well insert into a table of its own, or leave the step's audit rows."""
     if token & (IS_RECORDED | HAS_MASK) != IS_RECORDED:
@@ -112,7 +99,10 @@ def compare_tables(declaration: Declaration, token: int, local: Local) -> None:
     is_disjoint = checksums.isdisjoint(of_step)
     for table, is_changed in sorted(tables.items()):
         is_of_step = table in inner_tables[declaration] or (is_disjoint and table in own_tables[declaration])
-        if (is_changed or is_of_step) and hash_table(table) not in of_step:
+        is_suspect = is_changed or is_of_step
+        if declaration.keeps_result and of_step:  # the result may name other rows, but hardly those of a cascade
+            is_suspect = table in local.deleted_tables and not is_disjoint
+        if is_suspect and hash_table(table) not in of_step:
             warn_once(
                 f"the compensation of {declaration.name} changes {table}, which the step did not write: if the step "
                 "has declined, found its work done or delegated it, raise an exception or say so in its `result`.  "
@@ -126,7 +116,7 @@ def compare_tables(declaration: Declaration, token: int, local: Local) -> None:
             table = names.get(checksum, f"a table other than {' and '.join(sorted(tables))}")
             warn_once(
                 f"the compensation of {declaration.name} leaves {table}, whose rows the step has changed: undo that "
-                "too, or give it the parameter `result` if that change is meant to stay"
+                "too, with the same signal receivers, or make a change that is meant to stay in assent.outside()"
             )
 
 

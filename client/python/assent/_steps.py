@@ -22,6 +22,7 @@ from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
 from . import _values
 from ._blocking import BlockingContext, call_application
 from ._call import Call, Request, parse_call, read_headers, verify_signature
+from ._call_notes import HAS_HOOKS, compare_effects
 from ._database import GUARD_TABLE, check_table_name
 from ._declaration import MARK, RESULT, Declaration, Function, check_name
 from ._enclosing import check_inner_block
@@ -33,6 +34,7 @@ from ._lock_waits import HELD_FOR_STEP, watch_step
 from ._missed_rows import MissedRows
 from ._overwrites import Overwrites, RepeatableOverwrites, StaleRows
 from ._propagation import Key, read_keys
+from ._replaced_values import ReplacedValues
 from ._rows import Rows, create_identity, lock_confirms, read_identity
 from ._savepoints import check_losses, record_call
 from ._scope import (
@@ -52,7 +54,6 @@ from ._step_audit import (
     check_missed_rows,
     check_missing_row,
     committed_branches,
-    compare_hooks,
     compare_tables,
     record_tables,
     report_no_write,
@@ -92,6 +93,8 @@ ENDED_EARLY = (
     "let errors pass, and run DDL before the step"
 )
 HAS_WRITTEN = "hasWritten"  # beside a step's result
+REPLACED = "replaced"  # the same
+RESULT_BYTES_MAX = 60_000  # that leave space for those
 STALE_ATTEMPTS = 3
 BODY_BYTES_MAX = 8 << 20
 UNREGISTERED = Call(xid="", branch="", op="try")
@@ -404,6 +407,11 @@ class Steps:
                     await database.create_guard_table(self._table)
                 await create_identity(database, self._table)
 
+    def _watch_values(self, call: Call) -> ReplacedValues:
+        """Without settings, it is a test that sends nothing."""
+        key = self._settings[1][0] if self._settings else b""
+        return ReplacedValues(functools.partial(derive_key, key, call.branch))
+
     async def _flag_failed_hook(self, handle: object, call: Call) -> None:
         """A repetition would find the callback done, and would not run its hooks."""
         log.error(
@@ -432,6 +440,8 @@ class Steps:
             execution._payload |= await local.read_schemas()
             step_scope.step = await tx._register_step(execution)
             step_scope.step_databases = (*scope.step_databases, local.database)
+            if declaration.keeps_result:
+                local.replaced = self._watch_values(step_scope.step)
             return make_plain(step_scope.step)
 
         async def keep_result() -> None:
@@ -442,6 +452,9 @@ class Steps:
                 execution.kept = {"value": declaration.store_result(work.result), **_values.store_names(work.result)}
                 if execution.kept["value"] and work.local.has_written and work.local.written_tables:
                     execution.kept[HAS_WRITTEN] = True
+                records = work.local.replaced and not work.local.has_hidden_write and work.local.replaced.list_records()
+                if records and len(json.dumps(execution.kept)) < RESULT_BYTES_MAX:
+                    execution.kept[REPLACED] = records
             await watches.aclose()  # after the flush
             await tx._finish_step(execution)
             step_scope.runs_hooks = True
@@ -569,11 +582,14 @@ class Steps:
                 if lost:
                     warn_once(OTHER_SCHEMA.format(declaration.name))
                 if declaration.runs_callback(work.verdict):
+                    if call.op == "cancel" and kept and REPLACED in kept:
+                        work.local.replaced = self._watch_values(call)
                     await overwrites.lock_rows(work.local)
                     await invoke(declaration, call.op, work, stored, names)
                     work.function = declaration.callbacks[call.op]
                     if work.verdict == "RUN" and call.op == "cancel":
-                        compare_hooks(declaration, work.token, work.local)
+                        undone = HAS_HOOKS * work.local.has_hooks()
+                        compare_effects(f"the step {declaration.name}", work.token & HAS_HOOKS, undone)
                         work.undone_result = kept["value"] if kept and kept.get(HAS_WRITTEN) else None
         if work.verdict == "EMPTY":
             check_missing_row(declaration, call)
@@ -581,6 +597,8 @@ class Steps:
             check_missed_rows(declaration, call.op, work.local)
         if work.verdict == "RUN" and call.op == "cancel":
             compare_tables(declaration, work.token, work.local)
+            if kept and work.local.replaced is not None:
+                work.local.replaced.compare(declaration.name, kept[REPLACED])
         if work.verdict in REFUSALS:
             raise Refused(f"{work.verdict}: {REFUSALS[work.verdict]}")
 

@@ -24,6 +24,7 @@ from ._database import MISSING_TABLE, Database
 from ._errors import Error, OutcomeUnknown, note_interruption
 from ._foreign import read_error_code
 from ._handler import current_handler
+from ._hook_threads import PendingHooks
 from ._local import Local, is_connector, open_local
 from ._lock_waits import branch_owners
 from ._psycopg_hooks import check_hidden_cursors
@@ -324,7 +325,7 @@ class BaseTransaction:
                     if "session is in 'prepared' state" in str(error):
                         error.add_note(FLUSHED)
                     raise
-            if is_nested and self._scope.is_joined and (hooks := member.local.take_hooks()):
+            if is_nested and self._scope.is_joined and (hooks := member.local.take_hooks(self._describe_hooks())):
                 self._late_hooks.append(hooks)
             if is_nested and member.local.has_hooks():
                 raise Error("UNSUPPORTED", HOOKS)
@@ -462,6 +463,10 @@ class BaseTransaction:
     def _explain_failure(self, cause: BaseException) -> None:
         for message in self._scope.failure_warnings:
             warn_once(message)
+        for _, resource, local in self._members:
+            with contextlib.suppress(AttributeError):  # the exception is frozen
+                if local.loss:
+                    cause.add_note(f"at {resource}, {local.loss}: only the entire transaction can be repeated")
         if isinstance(cause, Error):
             if cause.code == "TXN_DECIDED" and self._get_remaining_ms() == 1 and "timeout" not in cause.message:
                 cause.message += ", and its timeout has passed"
@@ -544,6 +549,10 @@ class BaseTransaction:
         async with contextlib.AsyncExitStack() as stack:  # a hook that fails must not skip the other frameworks
             for local in self._released:
                 stack.push_async_callback(local.conclude, self._has_committed())
+
+    def _describe_hooks(self) -> PendingHooks:
+        seconds = (self._get_remaining_ms() or 0) / 1000 + HOOK_WAIT_SECONDS + TREE_WAIT_SECONDS
+        return PendingHooks(self._guard_table, self.xid, seconds)
 
     def _run_late_hooks(self) -> None:
         """In a thread of its own, after the vote.  Once the status is COMMITTED, other connections see the rows."""

@@ -5,14 +5,22 @@ import weakref
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from sqlalchemy import Engine, event, util
+from sqlalchemy import Engine, event, exc, util
 from sqlalchemy.orm import Session, SessionTransaction, make_transient
 
 from . import AsyncTransaction, Transaction
 from ._errors import OutcomeUnknown, wrap_hook_errors
 from ._savepoints import has_changes
 from ._scope import REMEDY, Block, log, warn_once
-from ._sqlalchemy_internals import JOINED, DeferredHooks, call_after_commit, check_factories, has_after_commit
+from ._sqlalchemy_internals import (
+    JOINED,
+    Connect,
+    DeferredHooks,
+    call_after_commit,
+    check_factories,
+    has_after_commit,
+    intercept_connect,
+)
 from ._transaction import BaseTransaction
 
 if TYPE_CHECKING:  # the import needs greenlet
@@ -21,6 +29,10 @@ if TYPE_CHECKING:  # the import needs greenlet
 __all__ = ["begin", "begin_async"]
 
 E = TypeVar("E")
+ENDED = (
+    "This Connection is closed: the session of a global transaction is used after its block.  Load the objects in the "
+    "block, or add them to a new session"
+)
 LOST_COMMIT = (
     "an exception follows the commit() of a global transaction's session.  That commit() has not kept its work, "
     f"because only the end of the block commits: write the record of a failure after the block, {REMEDY}"
@@ -45,6 +57,17 @@ def _open_session(factory: Any, default: Any, binds: Mapping[Any, Any], connecti
         bind[0]: getattr(one, "sync_connection", one) for bind, one in reversed(connections.items())
     }
     return session
+
+
+@event.listens_for(Session, "after_transaction_create")
+def _watch_late_use(session: Session, transaction: SessionTransaction) -> None:
+    def connect_late(connect: Connect, bind: Any, options: Any) -> Any:
+        if getattr(bind, "closed", False):
+            raise exc.ResourceClosedError(ENDED)
+        return connect(bind, options)
+
+    if transaction.parent is None and any(one.closed for one in session.info.get(JOINED, {}).values()):
+        intercept_connect(transaction, connect_late)
 
 
 def _replace_engines(session: Session, connections: Iterable[Any]) -> None:

@@ -1,0 +1,107 @@
+"""A block that handles an error correctly gets no warning, and one that cannot go on learns why."""
+import asyncio
+import concurrent.futures
+import contextlib
+
+import django.db
+import pytest
+import sqlalchemy
+import stacks
+from django.db import transaction
+from servers import execute
+from stacks import Account, expect_report
+
+import assent
+import assent.sqlalchemy
+
+DJANGO = stacks.Stack(stacks.Django, stacks.DJANGO_POSTGRESQL, "postgresql")
+ERRORS = sqlalchemy.exc.DBAPIError, django.db.DatabaseError, KeyError
+
+
+@pytest.mark.parametrize("stack", [DJANGO, stacks.Stack(stacks.Connection, "psycopg", "postgresql")], ids=str)
+@pytest.mark.parametrize("plan, report", [
+    ("credit debit both:fail", ""), ("credit debit both:miss", ""), ("credit one:blocked debit", ""),
+    ("credit one:miss", "logged"), ("credit one:fail debit", "logged"), ("credit one:blocked credit debit", "logged")])
+def test_an_attempt_that_is_repeated_or_rolled_back_everywhere(assent_client, bank, stack, caplog, plan, report):
+    """A prefix says how many databases have a savepoint around the attempt."""
+    async def attempt(layer, verb):
+        with transaction.atomic("bank") if layer.handle == "bank" else layer.handle.begin_nested():
+            if verb == "blocked":
+                execute(bank.connections[0], bank.sql(0))
+                await layer.execute("set local lock_timeout = 1")
+            await layer.execute(bank.sql(-1000 if verb == "fail" else -1) + " and false" * (verb == "miss"))
+            raise KeyError
+
+    async def test(layer):
+        with engine.connect() as other, assent_client.transaction(wait=90) as tx:
+            tx.join("postgresql", layer.handle)
+            tx.join("mariadb", other)
+            for savepoints, _, verb in (word.rpartition(":") for word in plan.split()):
+                if savepoints:
+                    with pytest.raises(ERRORS), other.begin_nested() if savepoints == "both" else contextlib.nullcontext():
+                        await attempt(layer, verb)
+                    bank.connections[0].rollback()
+                else:
+                    other.exec_driver_sql(bank.sql(1)) if verb == "credit" else await layer.execute(bank.sql(-1))
+
+    engine = stacks.Connection("pymysql", bank.servers[1]).create_engine()
+    with expect_report(report, "from no row", caplog):
+        stack.run(bank.servers[0], test)
+    engine.dispose()
+    assert ("half of a transfer" in caplog.text) == (bool(report) and "miss" not in plan)
+    bank.check(100 - plan.count("debit"), 100 + plan.count("credit"))
+
+
+def test_close_old_connections_leaves_that_of_a_block(assent_client, bank):
+    async def test(layer):
+        with assent_client.transaction(wait=90) as tx:
+            tx.join("postgresql", layer.handle)
+            for _ in range(2):
+                await layer.add(bank.account, 1)
+                django.db.close_old_connections()
+
+    DJANGO.run(bank.servers[0], test)
+    bank.check(102, 100)
+
+
+def test_a_session_that_is_used_after_its_block(assent_client, bank):
+    engine = sqlalchemy.create_engine(bank.servers[0].url, poolclass=sqlalchemy.NullPool)
+    with assent.sqlalchemy.begin(assent_client.transaction(), {Account: ("postgresql", engine)}) as session:
+        session.get(Account, bank.account).balance += 1
+    with pytest.raises(sqlalchemy.exc.ResourceClosedError, match="after its block"):
+        session.get(Account, bank.account)
+
+
+@pytest.mark.parametrize("rolls_back", [False, True])
+def test_a_global_session_that_catches_a_cancellation(assent_node, bank, rolls_back):
+    async def test():
+        engine = stacks.create_async_engine(bank.servers[0].url, poolclass=sqlalchemy.NullPool)
+        async with assent.AsyncClient(assent_node.url) as client:
+            async with assent.sqlalchemy.begin_async(client.transaction(), {Account: ("postgresql", engine)}) as session:
+                await session.get(Account, bank.account)
+                with pytest.raises(TimeoutError):
+                    async with asyncio.timeout(0.05):
+                        await session.execute(sqlalchemy.select(Account.id, sqlalchemy.func.pg_sleep(5)).limit(1))
+                if rolls_back:
+                    await session.rollback()
+                    await session.get(Account, bank.account)
+
+    with pytest.raises(Exception, match="a cancellation or timeout has interrupted a statement"):
+        asyncio.run(test())
+
+
+@pytest.mark.parametrize("rolls_back", [False, True])
+def test_a_global_session_that_catches_a_deadlock(assent_client, bank, rolls_back):
+    server, rival = bank.servers[1], bank.connections[1]
+    engine = sqlalchemy.create_engine(server.url, creator=server.connect, poolclass=sqlalchemy.NullPool)
+    execute(rival, f"insert into account select concat('{bank.account}', seq), 0 from seq_1_to_50")  # the larger one survives
+    with concurrent.futures.ThreadPoolExecutor(1) as pool, pytest.raises(Exception, match="has rolled back the entire branch"):
+        with assent.sqlalchemy.begin(assent_client.transaction(), {Account: ("mariadb", engine)}) as session:
+            session.get(Account, bank.account, with_for_update=True)
+            pool.submit(execute, rival, bank.sql(1))
+            with pytest.raises(sqlalchemy.exc.OperationalError, match="Deadlock"):
+                session.get(Account, f"{bank.account}1", with_for_update=True)
+            if rolls_back:
+                session.rollback()
+    rival.rollback()
+    bank.check(100, 100)

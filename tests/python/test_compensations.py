@@ -1,0 +1,131 @@
+"""What a later call learns of an earlier one that another process has served."""
+import dataclasses
+import decimal
+import secrets
+
+import pytest
+import sqlalchemy
+import test_steps
+from sqlalchemy import orm
+from stacks import Account, DjangoAccount, expect_report
+from test_guard import UNSIGNED, make_request
+from test_steps import for_kinds
+
+import assent
+from assent import _call_sites
+from assent._blocking import run
+from assent._step_checks import Trial
+
+client, shop = test_steps.client, test_steps.shop
+
+
+def forget_calls():
+    for value in vars(_call_sites).values():
+        if isinstance(value, _call_sites.Recent):
+            value.clear()
+
+
+@pytest.fixture(params=["sqlite", "postgresql", "mariadb"])
+def engine(request):
+    server = request.getfixturevalue(request.param)
+    return sqlalchemy.create_engine(server.url, creator=server.connect, poolclass=sqlalchemy.NullPool)
+
+
+def test_a_guarded_compensation_is_compared_with_its_action(engine, caplog):
+    for path, hooks, warning, report in [
+            ("/", "", "has not read `call.op`", "logged"), ("/undo", "", "has not read", ""),
+            ("/undo", "action", "its compensation has none", "logged"), ("/undo", "action compensate", "has none", "")]:
+        xid = secrets.token_hex(8)
+        with expect_report(report, warning, caplog):
+            for op, target in ("action", "/"), ("compensate", path):
+                forget_calls()
+                request = dataclasses.replace(make_request(op, xid, "5"), target=target)
+                with orm.Session(engine) as session, UNSIGNED.enter(session, request):
+                    session.add(Account(id=op + xid, balance=0))
+                    if op in hooks:
+                        sqlalchemy.event.listen(session, "after_commit", id)
+
+
+@pytest.mark.parametrize("between", [int, forget_calls])
+def test_two_consumers_under_one_name(engine, caplog, between):
+    def handle(work):
+        with engine.connect() as connection, UNSIGNED.consume(connection, {"id": message.encode()}, consumer="shop"):
+            work()
+
+    message, bill, ship = secrets.token_hex(8), lambda: int(), lambda: str()
+    for work, report in (bill, ""), (bill, ""), (ship, "logged"):
+        between()
+        with expect_report(report, "give each a name of its own", caplog):
+            handle(work)
+
+
+@pytest.mark.parametrize("done, undone, warning", [
+    ("update points set n = 1", "select 1", "leaves points"), ("update points set n = 1", "update points set n = 0", ""),
+    ("update points set n = 1 -- declared", "select 1", ""), ("select 1", "delete from points", "changes points"),
+    ("select 1", "update points set n = 1", "")])
+def test_the_tables_of_a_compensation_that_takes_the_result(sqlite, caplog, done, undone, warning):
+    def enrol(session) -> str:
+        if "declared" in done:
+            with assent.outside():
+                session.execute(sqlalchemy.text(done))
+        else:
+            session.execute(sqlalchemy.text(done))
+        session.add(Account(id="a", balance=0))
+        return "a"
+
+    def leave(session, result: str):
+        session.execute(sqlalchemy.text(undone))
+        session.delete(session.get(Account, result))
+
+    sqlite.run("create table points as select 0 as n")
+    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
+    with expect_report("logged" * bool(warning), warning or "points", caplog):
+        run((trial := Trial()).run(assent.Steps(engine).saga_step(compensate=leave)(enrol)))
+        run(trial.finish("cancel"))
+
+
+def test_a_step_may_return_false_to_its_compensation(sqlite):
+    def leave(connection, result: bool):
+        results.append(result)
+
+    results = []
+    run((trial := Trial()).run(assent.Steps(sqlite.connect).saga_step(compensate=leave, name="a")(lambda connection: False)))
+    run(trial.finish("cancel"))
+    assert results == [False]
+    with pytest.raises(assent.Error, match="returned False"):
+        run(Trial().run(assent.Steps(sqlite.connect).saga_step(compensate=lambda _: None, name="a")(lambda _: False)))
+
+
+@for_kinds(["fastapi-pymysql-mariadb", "wsgi-psycopg-postgresql"])
+def test_a_compensation_that_discards_the_change_of_another_transaction(shop, client, caplog):
+    def change(session, verbs):
+        rows = DjangoAccount.objects.using("steps")
+        for verb in verbs:
+            if verb == "create":
+                rows.create(id=name, balance=100) if shop.is_django else session.add(Account(id=name, balance=100))
+            elif verb == "bulk":
+                rows.filter(id=name).update(balance=7) if shop.is_django else session.execute(
+                    sqlalchemy.update(Account).filter_by(id=name).values(balance=7))
+            else:
+                row = rows.get(id=name) if shop.is_django else session.get(Account, name, with_for_update=True)
+                if verb == "delete":
+                    row.delete() if shop.is_django else session.delete(row)
+                else:
+                    row.balance = 100 if verb == "restore" else row.balance + verb
+                    row.save() if shop.is_django else session.flush()
+        return 1
+
+    shop.inside = {"tcc": lambda session: change(session, done), "cancel": lambda session: change(session, undone)}
+    for done, rival, undone, report in [
+            ([10], 5, ["restore"], "logged"), ([10, 1], 0, ["restore"], ""), ([10], 5, [-10], ""), ([0], 5, [0], ""),
+            ([decimal.Decimal("1.4")], 0, ["restore"], ""), (["create", 10], 5, ["delete"], "logged"),
+            (["create", 10], 0, ["delete"], ""), (["create", "bulk"], 0, ["delete"], "")]:
+        name = secrets.token_hex(8)
+        if "create" not in done:
+            shop.server.run(f"insert into account values ('{name}', 100)")
+        with expect_report(report, "discards a later change of account.balance", caplog):
+            with pytest.raises(KeyError), client.transaction() as tx:
+                shop.send((shop.tcc, 0))
+                shop.server.run(f"update account set balance = balance + {rival} where id = '{name}'")
+                raise KeyError
+            shop.check(tx, "ROLLED_BACK", 100)
