@@ -84,16 +84,10 @@ def test_the_tables_of_a_compensation_that_takes_the_result(sqlite, caplog, done
         run(trial.finish("cancel"))
 
 
-def test_a_step_may_return_false_to_its_compensation(sqlite):
-    def leave(connection, result: bool):
-        results.append(result)
-
-    results = []
-    run((trial := Trial()).run(assent.Steps(sqlite.connect).saga_step(compensate=leave, name="a")(lambda connection: False)))
-    run(trial.finish("cancel"))
-    assert results == [False]
+def test_false_fails_a_step_even_if_its_compensation_takes_the_result(sqlite):
+    step = assent.Steps(sqlite.connect).saga_step(compensate=lambda _, result: None, name="a")(lambda _: False)
     with pytest.raises(assent.Error, match="returned False"):
-        run(Trial().run(assent.Steps(sqlite.connect).saga_step(compensate=lambda _: None, name="a")(lambda _: False)))
+        run(Trial().run(step))
 
 
 @for_kinds(["fastapi-pymysql-mariadb", "wsgi-psycopg-postgresql"])

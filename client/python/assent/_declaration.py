@@ -392,13 +392,6 @@ class Declaration:
                 raise Error("INVALID", f"the step stored {min(removed)} and not {name}: keep both parameters for now")
         return loaded
 
-    def _passes_false(self, function: Function) -> bool:
-        """Whether it is the step, and each callback can tell from that result that it has nothing to do."""
-        kinds = (RESULT in one.parameters and self._find_type(one, RESULT) for one in self.callbacks.values())
-        return function is self.function and all(
-            kind is Any or bool in (kind, *typing.get_args(kind)) for kind in kinds
-        )
-
     def check_outcome(self, function: Function, result: object) -> None:
         """Fail if the function has reported a failure without an exception, or has not run yet."""
         status = result.value if isinstance(result, http.HTTPStatus) else getattr(result, "status_code", None)
@@ -412,7 +405,7 @@ class Declaration:
             or is_streamed(result)
         ):
             problem = f"a {type(result).__name__}, whose code would run after the commit"
-        elif (result is False and not self._passes_false(function)) or (isinstance(status, int) and status >= 300):
+        elif result is False or (isinstance(status, int) and status >= 300):
             problem = f"{'False' if result is False else f'the status {status}'}: to fail, raise an exception"
         elif isinstance(result, BaseException):
             problem = f"the exception {type(result).__name__}: to fail, raise it"
