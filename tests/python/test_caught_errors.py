@@ -64,6 +64,15 @@ def test_close_old_connections_leaves_that_of_a_block(assent_client, bank):
     bank.check(102, 100)
 
 
+def test_sql_that_names_no_database_of_a_global_session(assent_client, bank):
+    engine = sqlalchemy.create_engine(bank.servers[0].url, poolclass=sqlalchemy.NullPool)
+    with pytest.raises(sqlalchemy.exc.UnboundExecutionError, match="bind_arguments"):
+        with assent.sqlalchemy.begin(assent_client.transaction(), {Account: ("postgresql", engine)}) as session:
+            one = session.scalar(sqlalchemy.text("select 1"), bind_arguments={"mapper": Account})
+            session.execute(sqlalchemy.text("select 2"))
+    assert one == 1
+
+
 def test_a_session_that_is_used_after_its_block(assent_client, bank):
     engine = sqlalchemy.create_engine(bank.servers[0].url, poolclass=sqlalchemy.NullPool)
     with assent.sqlalchemy.begin(assent_client.transaction(), {Account: ("postgresql", engine)}) as session:

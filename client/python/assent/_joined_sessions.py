@@ -49,7 +49,8 @@ LEFT_OPEN = (
 )
 OVERLAP = (
     "two sessions of a joined request have open transactions: commit or close the first before using the second, or "
-    "only read in the first, and do not use it until the second has ended"
+    "only read in the first, and do not use it until the second has ended.  A dependency that commits after its "
+    "yield does so only after the background tasks"
 )
 ISOLATION = "the transaction of a joined request has begun before its handler: set the isolation level on the engine"
 CANCELLED = (

@@ -29,6 +29,10 @@ if TYPE_CHECKING:  # the import needs greenlet
 __all__ = ["begin", "begin_async"]
 
 E = TypeVar("E")
+UNBOUND = (
+    "the session of a global transaction has no default engine: list the class or table in `binds`, or choose the "
+    "database of a text() with bind_arguments={'mapper': Class}"
+)
 ENDED = (
     "This Connection is closed: the session of a global transaction is used after its block.  Load the objects in the "
     "block, or add them to a new session"
@@ -125,7 +129,9 @@ def _watch_commits(hooks: DeferredHooks, block: Block) -> Iterator[None]:
     hooks.on_commit = note_commit
     try:
         yield
-    except Exception:
+    except Exception as error:
+        if isinstance(error, exc.UnboundExecutionError):
+            error.add_note(UNBOUND)
         if position == len(effects) and has_changes(block):
             warn_once(LOST_COMMIT)
         raise
