@@ -123,3 +123,38 @@ def test_a_compensation_that_discards_the_change_of_another_transaction(shop, cl
                 shop.server.run(f"update account set balance = balance + {rival} where id = '{name}'")
                 raise KeyError
             shop.check(tx, "ROLLED_BACK", 100)
+
+
+@for_kinds(["fastapi-pymysql-mariadb", "wsgi-psycopg-postgresql"])
+def test_a_compensation_that_changes_more_rows_than_its_step(shop, client, caplog):
+    def change(session, verbs):
+        for verb, *letters in map(str.split, verbs):
+            ids = [name + letter for letter in letters]
+            rows = DjangoAccount.objects.using("steps").filter(id__in=ids) if shop.is_django else session.query(
+                Account).filter(Account.id.in_(ids))
+            if verb == "insert" and shop.is_django:
+                rows.bulk_create(DjangoAccount(id=one, balance=0) for one in ids)
+            elif verb == "insert":
+                session.add_all(Account(id=one, balance=0) for one in ids)
+            elif verb == "update":
+                rows.update(balance=1) if shop.is_django else rows.update({"balance": 1})
+            elif verb == "delete":
+                rows.delete()
+            elif (row := rows.first()) and shop.is_django:
+                row.save()
+        return 1
+
+    shop.inside = {"tcc": lambda session: change(session, done), "cancel": lambda session: change(session, undone)}
+    for done, undone, report in [
+            (["update a"], ["update a b"], "logged"), (["update a", "update b"], ["update a b"], ""),
+            (["update a"], ["update a", "update a"], ""), (["update a"], ["delete a"], "logged"),
+            (["insert c", "update c"], ["delete c"], ""), (["insert c"], ["delete a", "delete c"], "logged"),
+            (["insert c d"], ["update c d"], ""), (["insert c d e f g h i"], ["delete c d e f g h i"], ""),
+            (["save a"], ["update a"], "logged"), (["save a"], ["save a"], "")]:
+        name = secrets.token_hex(8)
+        shop.server.run(f"insert into account values ('{name}a', 0), ('{name}b', 0)")
+        with expect_report(report, "the compensation of", caplog):
+            with pytest.raises(KeyError), client.transaction() as tx:
+                shop.send((shop.tcc, 0))
+                raise KeyError
+            shop.check(tx, "ROLLED_BACK", 100)

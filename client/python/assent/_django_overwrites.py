@@ -1,5 +1,6 @@
 """Shows Django's loads and saves to `_overwrites`.  This module replaces three methods when it is imported."""
 
+import contextlib
 import copy
 import decimal
 import functools
@@ -13,7 +14,7 @@ from django.db.models.signals import post_save, pre_save
 
 from ._call_sites import early_loads
 from ._handler_scope import HandlerScope
-from ._local import find_overwrites, find_replaced
+from ._local import enlisted, find_overwrites, find_replaced
 from ._methods import replace_method
 from ._overwrites import ROWS_MAX, RowKey, is_comparable
 from ._scope import Block, current, warn_once
@@ -93,17 +94,22 @@ def check_save(sender: Any, instance: Any, using: str, update_fields: Collection
 
 
 def note_save(instance: Any, using: str, created: bool, update_fields: Collection[str] | None, **_: object) -> None:
-    if current.get() is None or (replaced := find_replaced(driver := connections[using].connection)) is None:
+    local = None if current.get() is None else enlisted.get(id(connections[using].connection))
+    if local is None or local.written_tables is None:
         return
-    meta, overwrites = instance._meta, find_overwrites(driver)
-    names = [
-        one.attname for one in meta.concrete_fields if not update_fields or {one.name, one.attname} & {*update_fields}
-    ]
-    key, values = (meta.db_table, repr(instance.pk)), {name: vars(instance).get(name) for name in names}
-    if created:
-        replaced.note_object(key, None, values)
-    elif overwrites is not None and (loaded := overwrites.loaded.get(key)):
-        replaced.note_object(key, {name: loaded[name] for name in names if name in loaded}, values)
+    meta = instance._meta
+    fields = [one for one in meta.concrete_fields if not update_fields or {one.name, one.attname} & {*update_fields}]
+    values = {one.attname: vars(instance).get(one.attname) for one in fields if not getattr(one, "auto_now", False)}
+    key, old = (meta.db_table, repr(instance.pk)), None
+    if not created:
+        if local.overwrites is None or not (loaded := local.overwrites.loaded.get(key)):
+            return
+        old = {name: loaded[name] for name in values if name in loaded}
+        with contextlib.suppress(Exception):  # a type may have no usable equality
+            if values and old == values:
+                local.forget_update(meta.db_table.lower())
+    if local.replaced is not None:
+        local.replaced.note_object(key, old, values)
 
 
 def note_deletion(delete: Any, instance: Any, /, *args: Any, **options: Any) -> Any:

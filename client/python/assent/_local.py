@@ -146,7 +146,7 @@ def follow_statement(
         elif is_write:
             is_harmless = local.transactions > 1 and not local.has_snapshot() and is_timeless()
             local.writing_transactions = (local.writing_transactions or 1) if is_harmless else local.transactions
-        local.note_row_count(str(sql), is_write)
+        local.note_row_count(str(sql), is_write, rows)
         if attempts := local.failures.get(str(sql)):
             note_repetition(attempts.pop(repr(values), []))
         if local.undone_xid and "skip locked" in str(sql).lower():
@@ -207,7 +207,7 @@ class Local:
         self.is_autocommit = False  # the sessions of such a handler need no commit(), so they get no savepoint
         self.written_tables: dict[str, bool] | None = None  # of a step or callback, with whether it changed old rows
         self.inner_tables: dict[str, bool] = {}  # the same of the steps that its step has called
-        self.deleted_tables: set[str] = set()  # those of the written tables from which it has deleted rows
+        self.row_counts: dict[tuple[str, str], list[int]] = {}  # of its own, by table and verb; below 1: unknown
         self.replaced: ReplacedValues | None = None  # of a step with a result, or its compensation
         self.missed = MissedRows()
         self.failures: dict[str, dict[str, list[Effect]]] = {}  # by statement and values
@@ -219,7 +219,7 @@ class Local:
         self.parent: Call | None = None  # a global transaction that may undo this one after its commit
         self.before_commit: dict[object, Callable[[], Awaitable[None]]] = {}  # they follow all other statements
 
-    def note_row_count(self, sql: str, has_written: bool | None, failure: Effect | None = None) -> None:
+    def note_row_count(self, sql: str, has_written: bool | None, rows: int = -1, failure: Effect | None = None) -> None:
         """`has_written` is None if the statement has failed."""
         if has_written or self.written_tables is not None or find_scope() is not None:  # not in `outside()`
             watch = functools.partial(watch_miss, self.owner, failure) if self.has_framework else None
@@ -235,14 +235,21 @@ class Local:
                 )
             if has_written or not is_update:
                 written[found[1]] = written.get(found[1]) or is_change
-            if is_change and not is_update:
-                self.deleted_tables.add(found[1])
+            if is_change or not found[0].startswith(("update", "delete")):
+                self.row_counts.setdefault((found[1], found[0][:6] if is_change else "insert"), []).append(rows)
             if is_change and self.replaced is not None:
                 self.replaced.note_update(found[1])
 
+    def forget_update(self, table: str) -> None:
+        """The last update of one row of `table` has changed no value."""
+        if self.written_tables and (counts := self.row_counts.get((table, "update"))) and counts[-1] == 1:
+            counts.pop()
+            if not any(self.row_counts.get((table, verb)) for verb in ("insert", "update", "delete")):
+                del self.written_tables[table]
+
     def note_failure(self, sql: str, values: object, effect: Effect) -> None:
         """A framework is handling the error of `sql`.  SQLAlchemy does so in a greenlet, which can await a driver."""
-        self.note_row_count(sql, None, effect)
+        self.note_row_count(sql, None, failure=effect)
         self.failures.setdefault(sql, {}).setdefault(repr(values), []).append(effect)
         if self.usage is not None:
             self.usage.note_rows(-1)

@@ -20,6 +20,7 @@ from ._scope import Block, current, warn_once, warn_or_refuse
 TRACED_CALLS = 20
 NAMES_MAX = 100  # of a step's tables that a process remembers
 # A token has a field for each table: its checksum, and one bit for whether the step has updated or deleted rows.
+# If its lowest field is empty, it has one for each written row instead.
 FIELD_BITS, FIELDS = 10, 6
 FIELD_MAX = (1 << FIELD_BITS) - 1
 IS_RECORDED = 1 << FIELD_BITS * FIELDS
@@ -53,14 +54,20 @@ def hash_table(table: str) -> int:
     return 1 + zlib.crc32(table.encode(errors="replace")) % (FIELD_MAX >> 1)
 
 
-def encode_tables(tables: Mapping[str, bool]) -> int:
-    fields = sorted(hash_table(table) << 1 | is_changed for table, is_changed in tables.items())
-    return IS_RECORDED + sum(field << FIELD_BITS * index for index, field in enumerate(fields))
+def encode_tables(tables: Mapping[str, bool], row_counts: Mapping[tuple[str, str], list[int]]) -> int:
+    fields = [hash_table(table) << 1 | is_changed for table, is_changed in tables.items()]
+    writes = [(table, verb, rows) for (table, verb), counts in row_counts.items() for rows in counts]
+    is_complete = {table for table, _, _ in writes} == tables.keys()
+    if is_complete and sum(rows if rows > 0 else FIELDS for _, _, rows in writes) < FIELDS:
+        fields = [
+            0,
+            *(hash_table(table) << 1 | (verb != "insert") for table, verb, rows in writes for _ in range(rows)),
+        ]
+    return IS_RECORDED + sum(field << FIELD_BITS * index for index, field in enumerate(sorted(fields)))
 
 
-def decode_tables(token: int) -> dict[int, bool]:
-    fields = (token >> FIELD_BITS * index & FIELD_MAX for index in range(FIELDS))
-    return {field >> 1: bool(field & 1) for field in fields if field}
+def decode_fields(token: int) -> list[int]:
+    return [token >> FIELD_BITS * index & FIELD_MAX for index in range(FIELDS)]
 
 
 async def record_tables(declaration: Declaration, call: Call, local: Local, guard_table: str) -> None:
@@ -72,10 +79,12 @@ async def record_tables(declaration: Declaration, call: Call, local: Local, guar
     if len(own_tables[declaration]) + len(inner_tables[declaration]) < NAMES_MAX:
         own_tables[declaration].update(tables)
         inner_tables[declaration].update(local.inner_tables)
-    is_telling = len(tables) <= FIELDS if tables else declaration.keeps_result and local.has_statements
+    is_telling = (
+        len(tables) <= FIELDS if tables else local.row_counts or (declaration.keeps_result and local.has_statements)
+    )
     token = HAS_HOOKS if local.has_hooks() else 0
     if is_telling and not local.has_hidden_write and not declaration.always_compensates:
-        token |= encode_tables(tables)
+        token |= encode_tables(tables, local.row_counts)
     if token and admit_record((declaration, token)):
         sql = f"update {guard_table} set token = ? where xid = ? and branch = ?"
         await local.database.execute(sql, token, call.xid, call.branch)
@@ -90,18 +99,36 @@ def check_missed_rows(declaration: Declaration, op: str, local: Local) -> None:
         )
 
 
+def compare_rows(declaration: Declaration, fields: list[int], local: Local) -> None:
+    """A compensation may update one row several times, and replace the rows that it deletes."""
+    for (table, verb), counts in local.row_counts.items():
+        inserted = fields.count(hash_table(table) << 1)
+        written = inserted + fields.count(hash_table(table) << 1 | 1)
+        updates_more = verb == "update" and max(counts, default=0) > written
+        deletes_more = verb == "delete" and sum(counts) > inserted and (table, "insert") not in local.row_counts
+        if written and (updates_more or deletes_more):
+            warn_once(
+                f"the compensation of {declaration.name} {verb}s more rows of {table} than the step has "
+                f"{'inserted' if deletes_more else 'written'}, so it may undo the work of another transaction: "
+                "let the step return the keys of its own rows, and whether it has created them, as its `result`"
+            )
+
+
 def compare_tables(declaration: Declaration, token: int, local: Local) -> None:
     """After a compensation.  It may well insert into a table of its own, or leave the step's audit rows."""
     if token & (IS_RECORDED | HAS_MASK) != IS_RECORDED:
         return
-    tables, of_step = local.written_tables or {}, decode_tables(token)
+    tables, fields = local.written_tables or {}, decode_fields(token)
+    of_step = {field >> 1: bool(field & 1) for field in fields if field}
+    if not fields[0]:
+        compare_rows(declaration, fields, local)
     checksums = set(map(hash_table, tables))
     is_disjoint = checksums.isdisjoint(of_step)
     for table, is_changed in sorted(tables.items()):
         is_of_step = table in inner_tables[declaration] or (is_disjoint and table in own_tables[declaration])
         is_suspect = is_changed or is_of_step
         if declaration.keeps_result and of_step:  # the result may name other rows, but hardly those of a cascade
-            is_suspect = table in local.deleted_tables and not is_disjoint
+            is_suspect = (table, "delete") in local.row_counts and not is_disjoint
         if is_suspect and hash_table(table) not in of_step:
             warn_once(
                 f"the compensation of {declaration.name} changes {table}, which the step did not write: if the step "
