@@ -270,13 +270,11 @@ class EscapeTest {
                     runAndFail(context, write);
                 }
                 write.run();
-                if (!isBean) { // its own manager may commit a record on purpose
-                    run(context, () -> new TransactionTemplate(new JdbcTransactionManager(
-                            context.getBean("wrapper", DataSource.class))).executeWithoutResult(status -> write.run()));
-                }
+                run(context, () -> new TransactionTemplate(new JdbcTransactionManager( // it may commit a record on purpose
+                        context.getBean("wrapper", DataSource.class))).executeWithoutResult(status -> write.run()));
             }
         }
-        assertEquals((declared.isEmpty() ? 1 : 2) + (isBean ? 0 : 1), World.balance(POSTGRESQL, account));
+        assertEquals(declared.isEmpty() ? 2 : 3, World.balance(POSTGRESQL, account));
     }
 
     @Test

@@ -2,6 +2,7 @@ package assent.spring;
 
 import static assent.test.World.MARIADB;
 import static assent.test.World.POSTGRESQL;
+import static org.junit.jupiter.api.Assertions.assertAll;
 import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertSame;
@@ -11,8 +12,10 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import assent.client.Guard;
 import assent.jta.AssentJta;
 import assent.jta.AssentPropagation;
+import assent.jta.hibernate.AssentJtaPlatform;
 import assent.spring.StarterTest.Account;
 import assent.test.World;
+import com.zaxxer.hikari.HikariDataSource;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
@@ -31,6 +34,7 @@ import java.util.UUID;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
 import java.util.function.IntFunction;
+import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.AfterAll;
@@ -141,6 +145,13 @@ class ScopeTest {
                 context.registerBean(stack.name + url, PlatformTransactionManager.class, () -> stack.manager);
                 STACKS.add(stack);
             }
+            UnaryOperator<DataSource> ofManager = url.equals(POSTGRESQL) ? LazyConnectionDataSourceProxy::new : same -> same;
+            UnaryOperator<DataSource> ofGuard = url.equals(POSTGRESQL) ? same -> same : LazyConnectionDataSourceProxy::new;
+            DataSource pool = World.plain(url);
+            EntityManagerFactory apart = Transfers.createUnit(factory -> factory.setDataSource(ofManager.apply(pool)), Map.of());
+            Stack wrapped = new Stack("wrapped", url, ofGuard.apply(pool), new JpaTransactionManager(apart), apart);
+            context.registerBean(wrapped.name + url, PlatformTransactionManager.class, () -> wrapped.manager);
+            STACKS.add(wrapped);
         }
     }
 
@@ -167,11 +178,38 @@ class ScopeTest {
                 .map(way -> DynamicTest.dynamicTest(stack.name + " " + stack.url + " " + way, () -> checkGuard(stack, way))));
     }
 
+    /** Spring Boot makes such a unit if the application has a pool of its own beside JTA. */
+    @ParameterizedTest
+    @CsvSource({"0, false, lazy", "1, true, own"})
+    @ExtendWith(OutputCaptureExtension.class)
+    void aJtaUnitOnAnotherPoolCommitsWithTheGuardRow(int side, boolean strict, String guarded, CapturedOutput output) {
+        HikariDataSource pool = new HikariDataSource();
+        pool.setJdbcUrl(URLS.get(side) + "?user=assent&password=" + World.PASSWORD);
+        pool.setMaximumPoolSize(3);
+        try (ConfigurableApplicationContext context = describe().initializers((GenericApplicationContext c) -> {
+            c.registerBean("own", DataSource.class, () -> pool);
+            c.registerBean("lazy", DataSource.class, () -> new LazyConnectionDataSourceProxy(c.getBean("own", DataSource.class)));
+            c.registerBean(EntityManagerFactory.class, () -> Transfers.createUnit(
+                    factory -> factory.setJtaDataSource(c.getBean("lazy", DataSource.class)),
+                    Map.of("hibernate.transaction.jta.platform", new AssentJtaPlatform(c.getBean(AssentJta.class)))));
+        }).properties("assent.strict=" + strict, "logging.level.assent=warn").run()) {
+            Stack stack = new Stack("own", URLS.get(side), context.getBean(guarded, DataSource.class),
+                    context.getBean(PlatformTransactionManager.class), context.getBean(EntityManagerFactory.class));
+            for (Way way : Way.values()) {
+                assertAll(way.name(), () -> checkGuard(stack, way),
+                        () -> inView(stack, true, () -> assertDoesNotThrow(() -> checkGuard(stack, way))));
+            }
+        }
+        assertEquals(List.of(), output.getAll().lines()
+                .filter(line -> line.matches(".*(AbstractRouting|commits by itself|writes outside|changed no row).*")).toList());
+    }
+
     /** One branch fails in each way, and is then delivered twice. */
     private static void checkGuard(Stack stack, Way way) throws Exception {
         int account = World.openAccount(stack.url);
         Guard guard = Guard.unsigned(stack.source);
-        Map<String, String> headers = Map.of("Assent-Xid", UUID.randomUUID().toString(), "Assent-Branch", "b",
+        String xid = new StringBuilder(UUID.randomUUID().toString()).replace(14, 15, "8").toString(); // as a message's id
+        Map<String, String> headers = Map.of("Assent-Xid", xid, "Assent-Branch", "b",
                 "Assent-Op", "action", "Assent-Token", "9");
         Guard.Effect credit = (connection, call) -> stack.credit(way, connection, account);
         assertEquals(409, guard.handle("POST", "/", headers::get, null, (connection, call) -> {

@@ -204,6 +204,12 @@ class ConsumerTest {
             return true;
         }
 
+        public void consumeWithEach(String id, Guard.Effect... effects) throws SQLException {
+            for (Guard.Effect effect : effects) {
+                guard.consume("credits", id, effect);
+            }
+        }
+
         public void consumeLines(String id, int... accounts) throws SQLException {
             for (int account : accounts) {
                 guard.consume("credits", id, (connection, call) -> credit(account));
@@ -471,6 +477,14 @@ class ConsumerTest {
             assertEquals(refuses ? 0 : hasJta ? 1 : 2, readBalance(database, account));
         }
 
+        void checkUnwatchedSource() {
+            int account = openAccount(database);
+            new Trial(consumer, database, false).expectReport("that is no bean", () -> consumer.consume(createId(), () -> {
+                new JdbcTemplate(new DriverManagerDataSource(database)).update(CREDIT, account);
+                throw new ArithmeticException();
+            }, NOTHING));
+        }
+
         void checkEndsByHand() {
             int account = openAccount(database);
             Code credit = () -> consumer.credit(account);
@@ -623,6 +637,12 @@ class ConsumerTest {
                 assertTrue(consumer.consume(id, () -> consumer.credit(account), NOTHING));
                 assertFalse(consumer.consumeElsewhere(id, () -> consumer.credit(account)));
             });
+            String foreign = createId(); // as if another process had handled it
+            Service.connect(database).update("update assent_branch set xid = ? where xid = ?", foreign, id);
+            Trial warning = new Trial(consumer, database, false);
+            warning.expectReport("other code has handled", () -> consumer.consumeElsewhere(foreign, NOTHING));
+            warning.expectReport("other code has handled", () -> consumer.consumeWithEach(createId(),
+                    (connection, call) -> consumer.credit(account), (connection, call) -> consumer.creditEntity(account)));
             expectReport("path or body differs", () -> {
                 for (String path : List.of("/alice", "/alice", "/bob")) {
                     consumer.tryAt(id, path, account);
@@ -671,6 +691,7 @@ class ConsumerTest {
             trial.checkEndsByHand();
             if (!hasJta) {
                 trial.checkLateChange();
+                trial.checkUnwatchedSource();
                 trial.checkLocalTransactions();
             }
         }

@@ -25,6 +25,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
@@ -49,7 +51,8 @@ class EventsAndWorkersTest {
     @BeforeAll
     static void start() {
         CLIENT.post("/resource/bank-a/test", Map.of());
-        s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a");
+        s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a",
+                "assent.propagation.required=/run/*");
     }
 
     @AfterAll
@@ -101,6 +104,31 @@ class EventsAndWorkersTest {
         assertTrue(collectWarnings("assent.jta", "This may be", () -> s.run(true,
                 () -> CompletableFuture.runAsync(task, work -> new Thread(work).start()).join()))
                 .toString().contains("sends a request that may change data"));
+    }
+
+    @Test
+    void theThreadsOfARequestAreIndependentUntilItBeginsATransaction() {
+        s.run(false, read);
+        for (boolean isEnclosed : List.of(false, true)) {
+            int script = store(() -> {
+                ExecutorService pool = Executors.newSingleThreadExecutor();
+                Code handOver = () -> pool.submit(() -> s.run(true, write)).get();
+                pool.submit(() -> { }).get();
+                Shop.run(isEnclosed ? () -> s.run(false, handOver) : handOver);
+                pool.shutdown();
+            });
+            assertEquals(isEnclosed, collectWarnings("assent.jta", "This may be", () -> new RestTemplate()
+                    .getForEntity(s.url + "/alone/" + script, String.class)).toString().contains("the worker thread"));
+        }
+        assertEquals(2, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void theStatementsOfAFilterAreNoTransactionsOfTheHandler() {
+        String url = s.url + "/run/" + store(write) + "?ahead=" + store(read) + "&after=" + store(write);
+        LateCommitChecks.assertWarns(s, null,
+                () -> s.run(true, () -> s.context.getBean(RestTemplate.class).postForEntity(url, null, String.class)));
+        assertEquals(4, readBalance(POSTGRESQL, account)); // it runs twice
     }
 
     @Test

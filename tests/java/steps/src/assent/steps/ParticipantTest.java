@@ -14,6 +14,7 @@ import static org.springframework.transaction.TransactionDefinition.PROPAGATION_
 import assent.client.Call;
 import assent.client.Guard;
 import assent.steps.Shop.Code;
+import com.zaxxer.hikari.HikariDataSource;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.LockModeType;
@@ -41,6 +42,8 @@ import java.util.function.Supplier;
 import java.util.logging.Level;
 import java.util.logging.Logger;
 import java.util.stream.Stream;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
@@ -48,9 +51,11 @@ import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.boot.web.servlet.ServletRegistrationBean;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
+import org.springframework.context.support.GenericApplicationContext;
 import org.springframework.http.HttpMethod;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.security.config.annotation.web.builders.HttpSecurity;
 import org.springframework.security.web.SecurityFilterChain;
@@ -175,7 +180,7 @@ class ParticipantTest {
 
         /** Warnings come once for each route. */
         @PostMapping({"/action/{way:before}/{id}", "/action/{way:after}/{id}", "/action/{way}/{id}", "/compensate/{way}/{id}",
-            "/try/{way}/{id}", "/confirm/{way}/{id}", "/cancel/{way}/{id}",
+            "/try/{way:cached}/{id}", "/try/{way}/{id}", "/confirm/{way}/{id}", "/cancel/{way}/{id}",
             "/action/{way:functionBefore}/{id}", "/action/{way:functionAfter}/{id}"})
         String handle(@PathVariable("way") String way, @PathVariable("id") int id, HttpServletRequest request) throws Exception {
             Code function = () -> jdbc.queryForList("select add_one(?)", id);
@@ -405,6 +410,7 @@ class ParticipantTest {
             check(port, new Situation("nothing", "action", "has run no statement", 0, 0), false, warns);
             check(port, new Situation("unguarded", "compensate", "without having entered", 2, 2), false, warns);
             check(port, new Situation("cached", "action", "without having entered", 0, 0), false, warns);
+            check(port, new Situation("cached", "try", "without having entered", 0, 0), false, warns); // its first call
             check(port, new Situation("loop", "action", "enters the guard again", 1, 1), false, warns);
             check(port, new Situation("static/isRun", "action", null, 1, 1), false, false);
             check(port, new Situation("static/isSuccess", "action", "has not returned RUN", 2, 2), false, warns);
@@ -445,6 +451,29 @@ class ParticipantTest {
                         send(port, "x" + port, "action", path, 0).statusCode()));
                 assertEquals(list == null ? List.of(true) : List.of(), warnings.stream()
                         .map(each -> each.contains(status == 409 ? "has returned 409" : "because of an exception")).toList());
+            }
+        }
+    }
+
+    /** Spring Boot gives the unit JTA, although the pool is the application's. */
+    @Test
+    void jpaOnALazyPoolBesideJtaCommitsWithTheGuardRow() throws Exception {
+        int port = Service.findFreePort();
+        try (HikariDataSource pool = new HikariDataSource()) {
+            pool.setJdbcUrl(POSTGRESQL);
+            try (ConfigurableApplicationContext context = new SpringApplicationBuilder(Participant.class)
+                    .initializers((GenericApplicationContext c) -> c.registerBean(DataSource.class,
+                            () -> new LazyConnectionDataSourceProxy(pool), definition -> definition.setPrimary(true)))
+                    .properties("assent.nodes=" + Service.NODES, "server.port=" + port, "server.shutdown=immediate",
+                            "assent.datasources.bank-b.url=" + MARIADB).run()) {
+                for (String path : List.of("entity", "entityBefore", "beforeCommit")) {
+                    check(port, new Situation(path, "action", null, 1, 1), false, false);
+                }
+                check(port, new Situation("entityBefore", "compensate", null, 0, 0), false, false);
+                check(port, new Situation("stale/0", "action", null, -1, -1), false, false);
+                check(port, new Situation("afterCommit", "action", null, 2, 2), false, false);
+                checkFailedCallback(port);
+                checkRefusalBeforeCommit(Guard.unsigned(context.getBean(DataSource.class)));
             }
         }
     }
@@ -520,9 +549,9 @@ class ParticipantTest {
         assertEquals(List.of("/action/unguarded/0", "/try/unguarded/0"), paths.stream().sorted().toList());
     }
 
-    /** The first call precedes any evidence that the path has a handler. */
+    /** The first call of a path shows it, and the warning comes once. */
     private static void checkInterceptedCall(int port, String skipper) {
-        assertEquals(List.of(false, false, true), Stream.of(skipper, "none", skipper).map(skip -> collectWarnings("assent.spring",
+        assertEquals(List.of(true, false, false), Stream.of(skipper, "none", skipper).map(skip -> collectWarnings("assent.spring",
                 "This may be", () -> assertEquals(200, send(port, "z", "action", "unguarded", "-1?skip=" + skip).statusCode()))
                 .toString().contains("interceptor reports success")).toList());
     }

@@ -12,6 +12,7 @@ import jakarta.persistence.CascadeType;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
+import jakarta.persistence.FetchType;
 import jakarta.persistence.Id;
 import jakarta.persistence.ManyToOne;
 import jakarta.persistence.OneToMany;
@@ -19,6 +20,7 @@ import jakarta.persistence.Table;
 import java.util.List;
 import java.util.Set;
 import java.util.function.Consumer;
+import org.hibernate.Hibernate;
 import org.hibernate.LazyInitializationException;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
@@ -37,6 +39,8 @@ class ReturnedEntitiesTest {
         @Id
         int id;
         int loads;
+        @ManyToOne(fetch = FetchType.LAZY)
+        Piece label;
         @OneToMany(mappedBy = "parcel", cascade = CascadeType.ALL, orphanRemoval = true)
         List<Piece> pieces;
     }
@@ -49,6 +53,11 @@ class ReturnedEntitiesTest {
         @ManyToOne
         Parcel parcel;
         int weight;
+        int scans;
+
+        void scan() {
+            scans++;
+        }
 
         static Piece createIn(Parcel parcel) {
             Piece piece = new Piece();
@@ -64,6 +73,7 @@ class ReturnedEntitiesTest {
         public Parcel load(int id, boolean withPieces) {
             Parcel parcel = entities.find(Parcel.class, id);
             parcel.loads += withPieces ? parcel.pieces.size() : 1;
+            Hibernate.initialize(parcel.label);
             return parcel;
         }
 
@@ -80,8 +90,8 @@ class ReturnedEntitiesTest {
 
     @BeforeAll
     static void start() {
-        Service.connect(POSTGRESQL).execute("create table returned_parcel (id int primary key, loads int); "
-                + "create table piece (id int primary key, parcel_id int, weight int)");
+        Service.connect(POSTGRESQL).execute("create table returned_parcel (id int primary key, loads int, label_id int); "
+                + "create table piece (id int primary key, parcel_id int, weight int, scans int default 0)");
         s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a",
                 "spring.main.sources=" + Depot.class.getName() + "," + Dispatcher.class.getName(),
                 "assent.propagation.unseen-writes=warn");
@@ -114,6 +124,16 @@ class ReturnedEntitiesTest {
     @Test
     void aLostChangeOfAnElementCausesAWarning() {
         check("Piece.weight", 1, true, parcel -> parcel.pieces.get(0).weight = 5);
+    }
+
+    @Test
+    void aLostChangeBehindALazyProxyCausesAWarning() {
+        int id = openAccount(POSTGRESQL);
+        Service.connect(POSTGRESQL).update("insert into returned_parcel values (?, 0, ?)", id, id);
+        Service.connect(POSTGRESQL).update("insert into piece values (?, null, 1)", id);
+        Depot depot = s.context.getBean(Depot.class);
+        assertWarns(s, null, () -> s.run(true, () -> depot.load(id, false)));
+        assertWarns(s, "Piece.scans", () -> s.run(true, () -> depot.load(id, false).label.scan()));
     }
 
     @Test

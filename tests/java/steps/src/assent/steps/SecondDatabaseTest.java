@@ -18,6 +18,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 
 /** A write to another database that outlives a rollback is reported. */
 class SecondDatabaseTest {
@@ -50,7 +51,7 @@ class SecondDatabaseTest {
             })));
             assertEquals(List.of(2L, 6L), databases.stream().map(database -> readBalance(database, account)).toList());
 
-            JdbcTemplate own = new JdbcTemplate(new DriverManagerDataSource(databases.get(1)));
+            JdbcTemplate own = new JdbcTemplate(new LazyConnectionDataSourceProxy(new DriverManagerDataSource(databases.get(1))));
             assertWarns(s, null, () -> s.run(true, () -> own.execute("select 1")));
             assertWarns(s, "that is no bean", () -> s.run(false, () -> own.update(CREDIT, account)));
             assertEquals(8, readBalance(databases.get(1), account));

@@ -3,6 +3,8 @@ package assent.steps;
 import assent.client.AssentClient;
 import assent.jta.AssentJta;
 import assent.steps.Shop.Code;
+import java.sql.Connection;
+import java.sql.SQLException;
 import java.util.Map;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentHashMap;
@@ -58,10 +60,15 @@ final class Service implements AutoCloseable {
         return LAST_PORT.incrementAndGet();
     }
 
-    /** It stands for another process. The starter does not look behind the wrapper, and so does not report its use. */
+    /** It stands for another process. The starter does not look behind such a wrapper, and so does not report its use. */
     static JdbcTemplate connect(String database) {
         return SESSIONS.computeIfAbsent(database,
-                same -> new JdbcTemplate(new DelegatingDataSource(new SingleConnectionDataSource(database, true))));
+                same -> new JdbcTemplate(new DelegatingDataSource(new SingleConnectionDataSource(database, true)) {
+                    @Override
+                    public Connection getConnection() throws SQLException {
+                        return obtainTargetDataSource().getConnection();
+                    }
+                }));
     }
 
     /** A new account with the balance 0 in each of the databases. */

@@ -186,6 +186,9 @@ class Shop {
     @Bean
     Filter lastFilter() {
         return (request, response, chain) -> {
+            if (request.getParameter("ahead") != null) {
+                runScript(Integer.parseInt(request.getParameter("ahead")));
+            }
             if (request.getParameter("replay") == null) {
                 chain.doFilter(request, response);
             }

@@ -18,6 +18,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.UUID;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.dao.DuplicateKeyException;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.web.context.request.RequestContextHolder;
@@ -45,10 +47,12 @@ class UnguardedHandlersTest {
         }
     }
 
-    @Test
-    void aGuardedCompensationThatLacksAnEffectOfItsActionIsReported() {
-        int account = openAccount(POSTGRESQL);
-        try (Service s = start()) {
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void aGuardedCompensationThatLacksAnEffectOfItsActionIsReported(boolean isPostgresql) throws Exception {
+        String database = isPostgresql ? POSTGRESQL : Service.MARIADB;
+        int account = openAccount(database);
+        try (Service s = new Service(database, new int[] {Service.findFreePort()}, "assent.propagation.required=/other")) {
             Map<String, Shop.Code> effects = Map.of("", () -> { }, "sends no request", () -> s.call(s, () -> { }),
                     "no after-commit listener", () -> registerSynchronization(new TransactionSynchronization() {
                         @Override
@@ -58,20 +62,27 @@ class UnguardedHandlersTest {
             effects.forEach((warning, effect) -> List.of(true, false).forEach(undoes -> {
                 String xid = UUID.randomUUID().toString();
                 List<String> warnings = collectWarnings("assent.spring", "This may be", () -> {
-                    callGuarded(s, xid, "action", account, effect);
+                    callGuarded(s, "old" + xid, "action", account, effect);
+                    Service.connect(database) // this process has never seen the new xid
+                            .update("update assent_branch set xid = substr(xid, 4) where xid like ?", "old" + xid + "%");
                     callGuarded(s, xid, "compensate", account, undoes ? effect : effects.get(""));
                 });
                 assertEquals(undoes || warning.isEmpty() ? List.of() : List.of(true),
                         warnings.stream().map(each -> each.contains(warning)).toList(), warnings.toString());
             }));
+            callGuarded(s, UUID.randomUUID().toString(), "action", account, () -> { // the record must not fail a call
+                effects.get("sends no request").run();
+                s.jdbc().execute(isPostgresql ? "set local search_path = pg_catalog" : "use information_schema");
+            });
         }
-        assertEquals(0, Service.readBalance(POSTGRESQL, account));
+        assertEquals(1, Service.readBalance(database, account));
     }
 
     private static void callGuarded(Service s, String xid, String op, int account, Shop.Code effect) throws Exception {
         Guard guard = Guard.unsigned(s.jdbc().getDataSource());
         guard.createTable();
-        Map<String, String> headers = Map.of("Assent-Xid", xid, "Assent-Branch", "01", "Assent-Op", op);
+        Map<String, String> headers = Map.of("Assent-Xid", xid, "Assent-Branch", "01", "Assent-Op", op,
+                "Assent-Incarnation", "0".repeat(16), "Assent-Token", "9");
         int script = store(() -> assertEquals(200, guard.handle("POST", "/" + op, headers::get, null, (connection, call) -> {
             s.jdbc().update("update account set balance = balance + ? where id = ?", op.equals("action") ? 1 : -1, account);
             Shop.run(effect);

@@ -10,18 +10,23 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.jta.AssentPropagation;
 import assent.jta.AssentPropagation.UnseenWritePolicy;
+import assent.spring.steps.StepTester;
 import assent.steps.Shop.Code;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.function.IntBinaryOperator;
 import java.util.logging.Level;
 import java.util.logging.Logger;
 import java.util.stream.Stream;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
+import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.dao.DataAccessException;
+import org.springframework.dao.DuplicateKeyException;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.util.ReflectionUtils;
 
 /** The tables that requests and steps write, in a database of MariaDB or MySQL that has nothing but tables at first. */
 class WrittenTablesTest {
@@ -54,7 +59,7 @@ class WrittenTablesTest {
         Service.CLIENT.post("/resource/plain-" + kind + "/test", Map.of());
         try (Service started = start(database, kind)) {
             assertAll(this::checkTables, this::checkSnapshot, this::checkCompensation, this::checkDeletedRow,
-                    this::checkTruncate, this::checkObjects);
+                    this::checkTruncate, this::checkRemoteStep, this::checkDuplicates, this::checkNewProcess, this::checkObjects);
         }
         try (Service started = start(database, kind)) { // the first may have used up the warning of a new object
             checkNewTrigger();
@@ -162,6 +167,47 @@ class WrittenTablesTest {
         assertEquals(List.of(), rollBack(both, () -> run("update shelf s, purse p set s.n = s.n + 1, p.n = p.n + 1")));
         assertTrue(rollBack(both, () -> run(take)).toString().contains("does not write the table purse"));
         assertEquals(List.of(), rollBack(both, () -> run(take)));
+    }
+
+    /** The callback finds nothing in memory. */
+    private void checkNewProcess() {
+        Object check = new DirectFieldAccessor(s.context.getBean(StepTester.class)).getPropertyValue("runner.compensations");
+        int step = store(() -> run(DEBIT, "update shelf set n = n - 1"));
+        assertTrue(collectWarnings("assent.spring", "This may be", () -> Service.awaitEnd(s.run(false, () -> {
+            s.stock.delegateSometimes(step, store(() -> run(DEBIT)));
+            ReflectionUtils.doWithFields(check.getClass(), field -> ((Map<?, ?>) field.get(check)).clear(),
+                    field -> field.getType() == Map.class && field.trySetAccessible());
+        }))).toString().contains("does not write a table other than purse"));
+    }
+
+    /** Each case has the caller's statements before and after the request. Only the last misses the step's write. */
+    private void checkRemoteStep() {
+        String funds = "select n from purse";
+        Code step = () -> s.stock.delegate(store(() -> run(DEBIT)), 0);
+        for (List<String> queries : List.of(List.of("update shelf set n = 5", funds), List.of(funds, READ),
+                List.of(READ, funds))) {
+            assertEquals(queries.equals(List.of(READ, funds)), collectWarnings("assent.jta", "", () -> s.run(true, () -> {
+                s.jdbc().execute(queries.get(0));
+                s.call(s, () -> s.call(s, step));
+                s.jdbc().execute(queries.get(1));
+            })).toString().contains("older snapshot"), queries.toString());
+        }
+    }
+
+    /** A step may go on with the row that exists, but neither end with the duplicate nor skip one of several rows. */
+    private void checkDuplicates() {
+        Code duplicate = () -> assertThrows(DuplicateKeyException.class, () -> run("insert into shelf values (1, 0)"));
+        Code debit = () -> run(DEBIT);
+        assertEquals(List.of(false, false, true, true), List.of(
+                reportsError(s.stock::delegate, duplicate, () -> run("update shelf set n = n + 1")),
+                reportsError(s.stock::delegate, duplicate, debit), reportsError(s.stock::delegate, debit, duplicate),
+                reportsError(s.stock::delegateSometimes, duplicate, () -> run("insert into shelf values (9, 0)"))));
+    }
+
+    private boolean reportsError(IntBinaryOperator step, Code... parts) {
+        int script = store(() -> List.of(parts).forEach(Shop::run));
+        return collectWarnings("assent.spring", "", () -> s.run(true, () -> step.applyAsInt(script, 0)))
+                .toString().contains("caught an SQL error");
     }
 
     private List<String> rollBack(Code step, Code undo) {

@@ -6,6 +6,7 @@ import assent.client.internal.Warnings;
 import java.lang.StackWalker.StackFrame;
 import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
+import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
@@ -13,6 +14,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
+import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
 /** Remembers how the application has entered the guard for recent calls. A true repetition enters it in the same way. */
@@ -20,6 +22,7 @@ final class CallSites {
     private static final int CALLS_MAX = 4096;
     private static final int STRIPES = 64;
     private static final int METHODS_MAX = 8;
+    private static final Pattern SERIAL = Pattern.compile("\\$\\d+");
     private static final String[] PROXIES = {"assent.client.", "java.", "jdk.", "kotlin.", "org.springframework.aop.",
         "org.springframework.cglib.", "org.springframework.jdbc.", "org.springframework.transaction."};
     private static final String[] DISPATCHERS = {"assent.jta.", "assent.spring.", "jakarta.", "com.rabbitmq.", "io.grpc.",
@@ -32,7 +35,7 @@ final class CallSites {
     private static final Map<List<String>, Call> DELIVERIES = createBoundedMap(CALLS_MAX);
 
     /** A call has several sites if it has work in several databases. {@code id} is the very object that was passed. */
-    private record First(Set<String> sites, String id, int valuesHash, Class<?> effect) {
+    private record First(Set<String> sites, String id, int valuesHash, Set<Class<?>> effects) {
     }
 
     private CallSites() {
@@ -48,14 +51,18 @@ final class CallSites {
     }
 
     /**
-     * Call it after the guard rows have been written. Returns {@code verdict}.
+     * Writes the guard rows, which say that the work is unfinished unless the transaction is {@code fenced}.
      *
      * @param effect null in a transaction of the application
      * @param requestHash that of an HTTP request's target and body, or 0
      */
-    static Verdict noteEntry(Call call, Verdict verdict, Object effect, int requestHash) {
+    static Verdict enter(Call call, GuardRows rows, boolean fenced, Object effect, int requestHash) throws SQLException {
         boolean isDelivery = GuardEntry.isDelivery(call);
         List<StackFrame> frames = listCallers(isDelivery ? METHODS_MAX : 2);
+        if (isDelivery) {
+            rows.setConsumer(hashCallers(frames));
+        }
+        Verdict verdict = fenced ? rows.enter() : rows.enterUnfinished();
         if (frames.isEmpty() || frames.get(0).getClassName().startsWith("assent.spring.steps.")) { // it has its own checks
             return verdict;
         }
@@ -64,8 +71,14 @@ final class CallSites {
         // The method may be a helper, so its caller, its object and the functions that it was given count too.
         String site = methods.get(0) + ":" + frames.get(0).getLineNumber() + (methods.size() > 1 ? " for " + methods.get(1) : "")
                 + (isDelivery && effect != null ? " with " + readFields(effect, values, true) : "");
-        GuardEntry entry = new GuardEntry(call, verdict == Verdict.RUN, effect != null, methods,
-                compare(call, verdict, site, values.hashCode(), effect));
+        String mistake = compare(call, verdict, site, values.hashCode(), effect);
+        boolean mayRefuse = mistake != null;
+        if (!mayRefuse && isDelivery && verdict == Verdict.DUPLICATE
+                && (rows.hasOtherConsumer() || hasOtherEffect(call, effect))) {
+            mistake = "the guard skips the work at " + site + ", because other code has handled the same message under the same "
+                    + "name. Unless that was an earlier release of this consumer, give each a name of its own";
+        }
+        GuardEntry entry = new GuardEntry(call, verdict == Verdict.RUN, effect != null, methods, mistake, mayRefuse);
         if (!LocalTransaction.passToStarter(entry) && entry.mistake() != null) {
             Warnings.CLIENT.reportMistake(entry.mistake());
         }
@@ -97,14 +110,28 @@ final class CallSites {
         if (undone == null) {
             return;
         }
-        List<String> key = makeKey(call, undone);
-        First first;
-        synchronized (findStripe(key)) {
-            first = findStripe(key).get(key);
-        }
-        if (first != null && first.effect == effect.getClass() && first.valuesHash == List.of(requestHash).hashCode()) {
+        First first = findFirst(call, undone);
+        if (first != null && first.effects.contains(effect.getClass()) && first.valuesHash == List.of(requestHash).hashCode()) {
             Warnings.CLIENT.reportMistake("a " + call.op() + " has the path, body and effect of its " + undone + ", and that "
                     + "effect has not read call.op(), so it may have repeated the work instead of undoing it");
+        }
+    }
+
+    /** It is never 0. Lines and the numbers of lambdas change with most releases, so they do not count. */
+    private static long hashCallers(List<StackFrame> frames) {
+        return 1 + Integer.toUnsignedLong(frames.stream().limit(2)
+                .map(frame -> SERIAL.matcher(GuardEntry.nameMethod(frame)).replaceAll("")).toList().hashCode());
+    }
+
+    private static boolean hasOtherEffect(Call call, Object effect) {
+        First first = findFirst(call, call.op());
+        return first != null && effect != null && !first.effects.contains(effect.getClass());
+    }
+
+    private static First findFirst(Call call, String op) {
+        List<String> key = makeKey(call, op);
+        synchronized (findStripe(key)) {
+            return findStripe(key).get(key);
         }
     }
 
@@ -187,7 +214,9 @@ final class CallSites {
         if (verdict == Verdict.RUN) {
             Set<String> sites = first == null ? new HashSet<>(2) : first.sites;
             sites.add(site);
-            firsts.put(key, new First(sites, call.xid(), valuesHash, effect));
+            Set<Class<?>> effects = new HashSet<>(first == null ? Set.of() : first.effects); // it is read without the lock
+            effects.add(effect);
+            firsts.put(key, new First(sites, call.xid(), valuesHash, effects));
         }
         if (verdict != Verdict.DUPLICATE || first == null) {
             return null;

@@ -1,6 +1,7 @@
 package assent.client;
 
 import assent.client.internal.CallThreads;
+import assent.client.internal.GuardEntry;
 import assent.client.internal.HandlerWatch;
 import assent.client.internal.OwnSql;
 import assent.client.internal.WaitingMessages;
@@ -215,7 +216,7 @@ public final class Guard {
                     + "@Transactional, pass DataSourceUtils.getConnection(dataSource)");
         }
         CallThreads.noteForeignCall();
-        return CallSites.noteEntry(call, new GuardRows(connection, call, call.scopedKey(), 0).enter(), null, 0);
+        return CallSites.enter(call, new GuardRows(connection, call, call.scopedKey(), 0), true, null, 0);
     }
 
     /**
@@ -300,7 +301,7 @@ public final class Guard {
         return LocalTransaction.run(dataSource, (connection, fenced) -> {
             WaitingMessages.swapCall(new Running(call, connection));
             GuardRows rows = new GuardRows(connection, call, call.scopedKey(), 0);
-            Verdict verdict = CallSites.noteEntry(call, fenced ? rows.enter() : rows.enterUnfinished(), effect, requestHash);
+            Verdict verdict = CallSites.enter(call, rows, fenced, effect, requestHash);
             if (verdict == Verdict.RUN) {
                 try {
                     call.isOpRead = false;
@@ -316,6 +317,9 @@ public final class Guard {
                 // PostgreSQL turns it into a rollback, and MariaDB has begun another after a deadlock.
                 if (!fenced && connection.isClosed()) {
                     throw new SQLException("the effect has closed the guard's connection, which rolls its work back");
+                }
+                if (!GuardEntry.isDelivery(call)) {
+                    rows.recordEffects(HandlerWatch.CURRENT.get().compareEffects(rows.getEffects()));
                 }
             }
             if (!fenced && verdict.isSuccess()) {

@@ -1,5 +1,6 @@
 package assent.client;
 
+import assent.client.internal.DataSourceAlias;
 import assent.client.internal.GuardBegin;
 import assent.client.internal.GuardEntry;
 import assent.client.internal.GuardScope;
@@ -11,6 +12,7 @@ import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
 import javax.sql.DataSource;
@@ -82,6 +84,9 @@ final class SpringTransaction {
         }
         boolean jta = manager instanceof JtaTransactionManager;
         TransactionStatus status = begin(manager);
+        if (!jta && invoke(manager, "getDataSource") instanceof DataSource managed) {
+            DataSourceAlias.bind(source, managed);
+        }
         if (!jta && !TransactionSynchronizationManager.hasResource(source)) {
             Warnings.CLIENT.logOnce("{0} does not share its connection, so changes through JPA do not commit with the guard "
                     + "rows: give it a JpaDialect that does", manager.getClass().getSimpleName());
@@ -90,8 +95,15 @@ final class SpringTransaction {
             status = begin(manager);
         }
         T result;
+        List<Runnable> flushes = new ArrayList<>();
+        boolean isJdbc = manager instanceof DataSourceTransactionManager;
         try {
-            result = runOnBoundConnection(source, jta, work);
+            result = runOnBoundConnection(source, jta, (connection, fenced) -> {
+                if (isJdbc) {
+                    GuardContext.listStarters().forEach(starter -> flushes.add(starter.enlistUnits(source, connection)));
+                }
+                return work.run(connection, fenced);
+            });
         } catch (Throwable e) {
             try {
                 manager.rollback(status);
@@ -108,7 +120,7 @@ final class SpringTransaction {
             TransactionSynchronizationManager.getResourceMap().values().forEach(SpringTransaction::discardChanges);
         }
         handler.prepareCommit(status::flush);
-        commit(manager, status, source);
+        commit(manager, status, source, flushes);
         return result;
     }
 
@@ -218,8 +230,8 @@ final class SpringTransaction {
         return isEnclosed;
     }
 
-    private static void commit(PlatformTransactionManager manager, TransactionStatus status, DataSource source)
-            throws SQLException {
+    private static void commit(PlatformTransactionManager manager, TransactionStatus status, DataSource source,
+            List<Runnable> flushes) throws SQLException {
         AtomicBoolean committed = new AtomicBoolean();
         Object orm = findOrmTransaction(manager);
         // Spring asks only before the callbacks. Its JDBC and Hibernate managers would commit, and then report a rollback. The
@@ -236,6 +248,7 @@ final class SpringTransaction {
                 @Override
                 public void beforeCommit(boolean readOnly) {
                     checkMark.run();
+                    flushes.forEach(Runnable::run);
                     runAfterFlush(orm, checkMark);
                 }
             });
@@ -321,14 +334,17 @@ final class SpringTransaction {
     /** Prefers the manager that covers most: assent's, then that of JPA or Hibernate, which covers JDBC too. */
     private static PlatformTransactionManager findManager(DataSource source) {
         PlatformTransactionManager found = null;
+        int best = 0;
         for (ListableBeanFactory beans : GuardContext.FACTORIES) {
             for (PlatformTransactionManager manager : beans.getBeansOfType(PlatformTransactionManager.class).values()) {
                 if (manager instanceof JtaTransactionManager jta) {
                     if (isPoolOf(jta.getTransactionManager(), source)) {
                         return manager;
                     }
-                } else if ((found == null || found instanceof DataSourceTransactionManager) && manages(manager, source)) {
-                    found = manager;
+                } else {
+                    int rank = rankManager(manager, source);
+                    found = rank > best || rank == best && found instanceof DataSourceTransactionManager ? manager : found;
+                    best = Math.max(best, rank);
                 }
             }
         }
@@ -344,9 +360,12 @@ final class SpringTransaction {
         }
     }
 
-    /** The managers of JDBC, JPA and Hibernate have this getter, but no common interface. */
-    private static boolean manages(PlatformTransactionManager manager, DataSource source) {
-        return invoke(manager, "getDataSource") == source;
+    /** 0 if it has another pool. The managers of JDBC, JPA and Hibernate have this getter, but no common interface. */
+    private static int rankManager(PlatformTransactionManager manager, DataSource source) {
+        Object managed = invoke(manager, "getDataSource");
+        int coverage = manager instanceof DataSourceTransactionManager ? 1 : 2;
+        return managed == source ? 2 + coverage
+                : DataSourceAlias.findPool(managed) == DataSourceAlias.findPool(source) ? coverage : 0;
     }
 
     /** The guard's callers expect the failures of a connection and of a commit as an {@link SQLException}. */

@@ -50,6 +50,7 @@ public final class AssentPropagation {
     public static final String REFUSAL_HEADER = "Assent-Refusal";
     public static final String OUTSIDE_WRITE_HEADER = "Assent-Outside-Write";
     public static final String RAN_STEP_HEADER = "Assent-Ran-Step";
+    public static final String STEP_TABLES_HEADER = "Assent-Step-Tables";
     public static final String WRITTEN_TABLES_HEADER = "Assent-Written-Tables";
     private static final int KEY_BYTES_MIN = 32;
     private static final String FAILED_TRANSACTION = "25P02";
@@ -364,6 +365,10 @@ public final class AssentPropagation {
                 transaction.completion.children().recordVote(header);
                 if (responseHeaders.apply(RAN_STEP_HEADER) != null) {
                     transaction.completion.children().recordRemoteStep();
+                    Set<String> tables = UnseenWrites.parse(responseHeaders.apply(STEP_TABLES_HEADER));
+                    transaction.stepWrites.addAll(tables);
+                    List.of(transaction, enclosing)
+                            .forEach(each -> each.listTableWatches().forEach(watch -> watch.noteRemoteSteps(tables)));
                     enclosing.markCall(Savepoints.Crossing.STEP);
                 } else if (hasWork || !isSafe(request.method())) {
                     enclosing.markCall(Savepoints.Crossing.REQUEST);
@@ -457,6 +462,16 @@ public final class AssentPropagation {
         /** After the vote: the value of the response's {@link #WRITTEN_TABLES_HEADER}, or null if it has none. */
         public String writtenTables() {
             return "commit".equals(vote) ? UnseenWrites.format(transaction.votedWrites) : null;
+        }
+
+        /** The same for {@link #STEP_TABLES_HEADER}. */
+        public String stepTables() {
+            return "commit".equals(vote) ? UnseenWrites.format(transaction.stepWrites) : null;
+        }
+
+        /** Not part of the API. The handler begins or ends. */
+        public void noteHandler(boolean begins) {
+            transaction.noteHandler(begins);
         }
 
         /** Before the end: whether the request may have written, or has run a step or called a service. */

@@ -47,6 +47,8 @@ final class GlobalTransaction implements Transaction {
     final Completion completion;
     /** Null unless it is the transaction of a guard. */
     final GuardedCall guarded;
+    /** The checksums of the tables that its steps have written, also those of other services. */
+    final Set<String> stepWrites = ConcurrentHashMap.newKeySet();
     /** Also if it behaves as an ordinary transaction. */
     final boolean isOfGuard = GuardBegin.isRunning();
     /** Whether a step, or a request with one, was called while it was the thread's transaction. */
@@ -86,6 +88,7 @@ final class GlobalTransaction implements Transaction {
     private int localTransactions;
     private int transactionsBeforeQueries;
     private int countedBoundary;
+    private boolean hasLeftHandler;
     /** The count of boundaries at the last statement within a method, or 0. */
     private int lastMethod;
     boolean isCompleting;
@@ -143,13 +146,22 @@ final class GlobalTransaction implements Transaction {
 
     /** Outside a method, each statement would have committed by itself. */
     void countStatement(boolean onlyReads) {
-        if (isCompleting && lastMethod > 0) {
+        if (hasLeftHandler || isCompleting && lastMethod > 0) {
             return;
         }
         localTransactions += isInMethod && countedBoundary == boundaries ? 0 : 1;
         transactionsBeforeQueries = onlyReads ? transactionsBeforeQueries : localTransactions;
         countedBoundary = boundaries;
         lastMethod = isInMethod ? boundaries : lastMethod;
+    }
+
+    /** The handler begins or ends. The statements of the filters around it cannot be part of its method, and do not count. */
+    void noteHandler(boolean begins) {
+        hasLeftHandler = !begins;
+        if (begins) {
+            localTransactions = 0;
+            transactionsBeforeQueries = 0;
+        }
     }
 
     /** The queries after the last write do not count. If no statement has evidently written, any of them may have. */

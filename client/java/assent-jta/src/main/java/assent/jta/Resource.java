@@ -6,7 +6,6 @@ import assent.jta.internal.TenantTables;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.MissingNode;
 import java.util.Collection;
-import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
@@ -15,7 +14,6 @@ import java.util.concurrent.CompletionException;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
-import java.util.regex.Pattern;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 
@@ -27,10 +25,9 @@ final class Resource {
     private static final Set<String> REFUSALS = Set.of("NOT_FOUND", "FORBIDDEN", "UNAUTHENTICATED", "INVALID", "NO_ROUTE");
 
     /** What {@link TableWatch} has learned, by table. */
-    final Map<String, List<Pattern>> primaryKeys = new ConcurrentHashMap<>();
+    final Map<String, Collection<TableWatch.UniqueKey>> uniqueKeys = new ConcurrentHashMap<>();
     /** What {@link UnlockedReads} has learned. */
     final Set<String> checkedTables = ConcurrentHashMap.newKeySet();
-    final Map<String, Collection<Set<String>>> uniqueKeys = new ConcurrentHashMap<>();
     /** Those that are in use. */
     final Set<Pool.Lease> leases = ConcurrentHashMap.newKeySet();
     final TenantTables tenantTables;

@@ -2,10 +2,12 @@ package assent.jta;
 
 import assent.client.internal.OwnSql;
 import assent.client.internal.Warnings;
+import assent.jta.StepTransactions.Changes;
 import assent.jta.internal.Doubt;
 import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.ServerWrites;
+import java.sql.BatchUpdateException;
 import java.sql.SQLException;
 import java.util.HashSet;
 import java.util.Locale;
@@ -28,6 +30,7 @@ final class StepChecks {
             + "|select\\s+set_config\\s*\\(\\s*(?:\\?|'\\w+\\.))");
     private static final Pattern SETS_ISOLATION = Pattern.compile(Jdbc.LEADING
             + "set\\s+(?:session\\s+|@@(?:session\\.)?)?(?:transaction\\s+isolation|(?:tx|transaction)_isolation)\\b");
+    private static final int MYSQL_DUPLICATE = 1062;
     private static final String FOREIGN_KEY_VIOLATION = "23503";
 
     private final AssentJta jta;
@@ -38,6 +41,9 @@ final class StepChecks {
     /** The tables that its writes name, if it is a step or has called one that has locked rows. */
     private final Set<String> targets = new HashSet<>();
     private SQLException caught;
+    /** The bits of the tables whose inserts have met a duplicate key, or all after another error; and the writes until then. */
+    private long failedTables;
+    private long writesBeforeError;
     /** Whether it has set a variable of the application. */
     private boolean hasSetting;
     /** Whether a statement has tried to change rows. Otherwise only the server knows if a function has done so. */
@@ -96,6 +102,11 @@ final class StepChecks {
                     + ", but the transaction has begun and keeps its level. Use the isolation of @Transactional");
         }
         if (error != null && OwnSql.find() == null) {
+            Matcher target = Jdbc.TARGET.matcher(String.valueOf(sql));
+            boolean isDuplicate = error.getErrorCode() == MYSQL_DUPLICATE && !(error instanceof BatchUpdateException)
+                    && TableWatch.isPlainInsert(sql) && target.lookingAt();
+            failedTables = (caught == null ? 0 : failedTables) | (isDuplicate ? Changes.hashTable(target.group(2)) : Changes.ALL);
+            writesBeforeError = tables.countWrites();
             caught = error;
             explainMissingRow(error);
         } else if (caught != null && sql != null && UNDOES.matcher(sql).lookingAt()) {
@@ -149,7 +160,7 @@ final class StepChecks {
             step.doubt().warn("it has chosen a search path or database, but no StepContext bean passes a tenant on, so its "
                     + "callbacks may use another one");
         }
-        if (caught != null) {
+        if (caught != null && !hasUsedExistingRows()) {
             step.doubt().report("it or its callback has caught an SQL error with the state " + caught.getSQLState() + ", and "
                     + "then counts as done. Let the exception pass, or roll back to a savepoint");
         }
@@ -171,6 +182,11 @@ final class StepChecks {
                 && !hasChangedRows()) {
             step.doubt().noteNoStatement();
         }
+        if (step.caller() != null && step.caller().completion.isNested()) {
+            for (String table : targets) {
+                step.caller().stepWrites.add(UnseenWrites.hashByDatabase(resource, session, table));
+            }
+        }
         for (GlobalTransaction caller : step.listSuspended()) {
             Pool.Lease lease = caller.completion.findLease(resource);
             if (lease != null && lease.mayHaveChangedSchema() && !session.mayHaveChangedSchema()) {
@@ -189,6 +205,13 @@ final class StepChecks {
                 caller.stepUses.add(new Use(resource, tables.listTables(wrote), earlier, step.doubt()));
             }
         }
+    }
+
+    /** Whether it has gone on to write after its duplicates, and has not merely skipped one of a table's new rows. */
+    private boolean hasUsedExistingRows() {
+        Changes changes = tables.getChanges();
+        return failedTables != Changes.ALL && tables.countWrites() > writesBeforeError
+                && (failedTables & changes.written() & ~changes.modified()) == 0;
     }
 
     private boolean hasChangedRows() throws SQLException {

@@ -18,6 +18,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
+import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.stream.Collectors;
 import javax.sql.DataSource;
@@ -42,21 +43,30 @@ public final class StepTransactions {
      * @param missedRows whether an update or deletion has matched no row
      * @param missedUpdates the tables in which an update has matched no row, and no insert has followed
      * @param hasOnlyRead whether it has run queries, but neither a write nor an evident call of a function
-     * @param onlyModified the names of the modified tables into which it has not inserted
+     * @param tables for the name of each written table, whether it has modified rows there and inserted none
      * @param statements those that may have written
      */
     public record Changes(long written, long modified, boolean missedRows, long missedUpdates, boolean hasOnlyRead,
-            Set<String> onlyModified, Set<String> statements) {
+            Map<String, Boolean> tables, Set<String> statements) {
         public static final long ALL = (1L << 61) - 1;
 
         /** The bit of a table without its schema. */
         public static long hashTable(String table) {
-            return 1L << Math.floorMod(table.toLowerCase(Locale.ROOT).hashCode(), 61);
+            return findBit(computeChecksum(table));
+        }
+
+        /** From 1 to 488. It determines the table's bit. */
+        public static int computeChecksum(String table) {
+            return 1 + Math.floorMod(table.toLowerCase(Locale.ROOT).hashCode(), 8 * 61);
+        }
+
+        public static long findBit(int checksum) {
+            return 1L << (checksum - 1) % 61;
         }
 
         /** A statement may write any table that it names. */
-        public boolean mayHaveWritten(String table) {
-            return statements.stream().flatMap(sql -> UnseenWrites.listWords(sql).stream()).anyMatch(table::equalsIgnoreCase);
+        public boolean mayHaveWritten(Predicate<String> table) {
+            return statements.stream().flatMap(sql -> UnseenWrites.listWords(sql).stream()).anyMatch(table);
         }
     }
 

@@ -13,6 +13,7 @@ import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Collection;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
@@ -51,6 +52,9 @@ final class TableWatch {
             + "(?:update|(?:delete\\s+|select\\b(?!.*\\bselect\\b).*?\\b)from)\\s+"
             + "[`\"]?(\\w+)[`\"]?\\s(?!.*\\b(?:select|from|using|join|or)\\b).*?\\bwhere(\\s.*)");
 
+    /** A condition that compares a column with one value. */
+    private static final Pattern COMPARISON =
+            Pattern.compile("(?U)(?:^|\\band)\\s+(?:\\w+\\.)?[`\"]?(\\w+)[`\"]?\\s*=\\s*[?\\d']");
     private static final Pattern LOCKS =
             Pattern.compile("(?i)for (?:no key )?update|for share|share mode|(?:un|_)lock\\w*\\s*\\(");
     /** MariaDB and MySQL release shared locks at the prepare, and the locks of a session at its end. */
@@ -88,10 +92,11 @@ final class TableWatch {
     private final Set<String> changedTables = new HashSet<>();
     /** The tables of its simple locking queries. Any other lock counts as {@link UnseenWrites#ANY}. */
     private final Set<String> lockedTables = new HashSet<>();
-    /** In a step: the tables into which it has inserted, and the others whose rows it has changed. */
-    private final Set<String> insertedTables = new HashSet<>();
-    private final Set<String> onlyModified = new HashSet<>();
-    private StepTransactions.Changes changes = new StepTransactions.Changes(0, 0, false, 0, false, Set.of(), Set.of());
+    /** In a step: for each table that it has written, whether it has inserted no row. */
+    private final Map<String, Boolean> writtenTables = new HashMap<>();
+    /** The checksums of the tables that steps of other services have written since it may have taken a snapshot. */
+    private final Set<String> staleTables = new HashSet<>();
+    private StepTransactions.Changes changes = new StepTransactions.Changes(0, 0, false, 0, false, Map.of(), Set.of());
     private long statements;
     /** PostgreSQL's response since the last statement, or null. */
     private Map<String, Boolean> locks;
@@ -122,6 +127,10 @@ final class TableWatch {
     private boolean hasPlainQuery;
     /** The other branches that have read without a lock of their own while this one held locks, also those of its writes. */
     private final Set<TableWatch> readUnderLocks = new HashSet<>();
+
+    /** The columns are in lower case. */
+    record UniqueKey(Set<String> columns, boolean isPartial) {
+    }
 
     TableWatch(AssentJta jta, Session session, GlobalTransaction transaction, Resource resource, WriteWatch writeWatch) {
         this.jta = jta;
@@ -221,7 +230,7 @@ final class TableWatch {
             Matcher query = SIMPLE_CHANGE.matcher(sql);
             lockedTables.add(query.matches() ? query.group(1).toLowerCase(Locale.ROOT) : UnseenWrites.ANY);
         }
-        checkSnapshot(takesLock, isQuery && !changes);
+        checkSnapshot(sql, takesLock, isQuery && !changes);
         if (takesLock && sql.contains("pg_try_advisory") && !unseen.listHidden(transaction).isEmpty()) {
             unseen.warn(DoubtfulWork.LOCKS, Refusal.NEVER, "a statement tries a lock at " + resource.name() + " that another "
                     + "request of its transaction may hold until the commit, so it may skip its work. Do both in one request");
@@ -270,10 +279,27 @@ final class TableWatch {
         statements.add(sql == null || statements.size() >= STATEMENTS_MAX && !statements.contains(sql) ? Catalog.UNKNOWN : sql);
     }
 
-    private void checkSnapshot(boolean takesLock, boolean isQuery) throws SQLException {
+    void noteRemoteSteps(Set<String> checksums) {
+        if (session.isPostgresql() ? statements > 0 : hasPlainQuery) {
+            staleTables.addAll(checksums);
+        }
+    }
+
+    private void checkStaleTables(String query) throws SQLException {
+        for (String word : staleTables.isEmpty() ? List.<String>of() : UnseenWrites.listWords(query)) {
+            if (staleTables.remove(UnseenWrites.hashByDatabase(resource, session, word)) && keepsSnapshot()) {
+                unseen.prepareWarning("a step of another service has written the table " + word + ", which its caller then reads "
+                        + "at " + resource.name() + " from an older snapshot. Return what the caller needs, or give the caller "
+                        + "the isolation level READ_COMMITTED").run();
+            }
+        }
+    }
+
+    private void checkSnapshot(String sql, boolean takesLock, boolean isQuery) throws SQLException {
         if (takesLock) {
             transaction.listTableWatches().forEach(other -> other.isBehindLock |= other != this && other.hasPlainQuery);
         } else if (isQuery) {
+            checkStaleTables(sql);
             boolean isStale = isBehindLock && keepsSnapshot();
             hasPlainQuery = true;
             isBehindLock = false;
@@ -296,22 +322,21 @@ final class TableWatch {
         long bit = foundRows ? table : 0;
         boolean missed = !foundRows && named && target.group(1) == null;
         if (named && foundRows) {
-            (target.group(1) == null ? onlyModified : insertedTables).add(target.group(2).toLowerCase(Locale.ROOT));
-            onlyModified.removeAll(insertedTables);
+            writtenTables.merge(target.group(2).toLowerCase(Locale.ROOT), target.group(1) == null, Boolean::logicalAnd);
         }
         changes = new StepTransactions.Changes(changes.written() | bit,
                 changes.modified() | (named && target.group(1) == null ? bit : 0),
                 changes.missedRows() || missed,
                 named && target.group(1) != null ? changes.missedUpdates() & ~table // the second half of an upsert
                         : changes.missedUpdates() | (missed && !target.group().matches("(?is).*\\bdelete\\s.*") ? table : 0),
-                false, onlyModified, writeStatements);
+                false, writtenTables, writeStatements);
     }
 
     /** Of a step or callback. Its queries may have written anything, unless a statement has evidently changed rows. */
     StepTransactions.Changes getChanges() {
         return hasQueried && changes.written() == 0 && !changes.missedRows() || session.isExposed()
                 ? new StepTransactions.Changes(StepTransactions.Changes.ALL, 0, false, 0,
-                        !hasCalledFunction && !session.isExposed(), Set.of(), Set.of()) : changes;
+                        !hasCalledFunction && !session.isExposed(), Map.of(), Set.of()) : changes;
     }
 
     boolean hasChangedRows() {
@@ -577,12 +602,9 @@ final class TableWatch {
         if (!foundRow || !change.matches() || takesLock && sql.substring(change.end(1), change.start(2)).contains(",")) {
             return false;
         }
-        List<Pattern> key = resource.primaryKeys.get(change.group(1));
-        if (key == null) {
-            key = readPrimaryKey(change.group(1));
-            resource.primaryKeys.put(change.group(1), key);
-        }
-        return !key.isEmpty() && key.stream().allMatch(column -> column.matcher(change.group(2)).find());
+        List<String> compared = COMPARISON.matcher(change.group(2).toLowerCase(Locale.ROOT)).results()
+                .map(found -> found.group(1)).toList();
+        return listUniqueKeys(change.group(1)).stream().anyMatch(key -> !key.isPartial && compared.containsAll(key.columns));
     }
 
     /** With a fetch size, MySQL's driver does not know yet, and the connection admits no query for the key. */
@@ -590,15 +612,19 @@ final class TableWatch {
         return (session.isPostgresql() || session.isMysql() && rows.getStatement().getFetchSize() == 0) && rows.isBeforeFirst();
     }
 
-    /** For each column, the condition that compares it with one value. */
-    private List<Pattern> readPrimaryKey(String table) throws SQLException {
-        List<Pattern> key = new ArrayList<>();
-        try (ResultSet columns = session.driver.getMetaData().getPrimaryKeys(session.driver.getCatalog(), null, table)) {
-            while (columns.next()) {
-                key.add(Pattern.compile("(?i)(?:^|\\band)\\s+(?:\\w+\\.)?[`\"]?" + Pattern.quote(columns.getString("COLUMN_NAME"))
-                        + "[`\"]?\\s*=\\s*[?\\d']"));
+    Collection<UniqueKey> listUniqueKeys(String table) throws SQLException {
+        if (!resource.uniqueKeys.containsKey(table)) {
+            Map<String, UniqueKey> keys = new HashMap<>();
+            Connection driver = session.driver;
+            try (ResultSet rows = driver.getMetaData().getIndexInfo(driver.getCatalog(), null, table, true, true)) {
+                while (rows.next()) {
+                    boolean isPartial = session.isPostgresql() && rows.getString("FILTER_CONDITION") != null;
+                    keys.computeIfAbsent(rows.getString("INDEX_NAME"), same -> new UniqueKey(new HashSet<>(), isPartial))
+                            .columns.add(String.valueOf(rows.getString("COLUMN_NAME")).toLowerCase(Locale.ROOT));
+                }
             }
+            resource.uniqueKeys.put(table, keys.values());
         }
-        return key;
+        return resource.uniqueKeys.get(table);
     }
 }

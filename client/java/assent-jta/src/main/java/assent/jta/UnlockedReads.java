@@ -4,11 +4,8 @@ import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.StatementWatch;
-import java.sql.Connection;
 import java.sql.PreparedStatement;
-import java.sql.ResultSet;
 import java.sql.SQLException;
-import java.util.Collection;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
@@ -110,22 +107,9 @@ final class UnlockedReads {
 
     /** Whether each query compares all columns of a unique index, which then refuses the row that the query has missed. */
     private boolean searchesUniqueKeys(String table, List<String> reads) throws SQLException {
-        Collection<Set<String>> keys = resource.uniqueKeys.get(table);
-        if (keys == null) {
-            Map<String, Set<String>> indexes = new HashMap<>();
-            Connection driver = session.driver;
-            try (ResultSet rows = driver.getMetaData().getIndexInfo(driver.getCatalog(), null, table, true, true)) {
-                while (rows.next()) {
-                    indexes.computeIfAbsent(rows.getString("INDEX_NAME"), same -> new HashSet<>())
-                            .add(String.valueOf(rows.getString("COLUMN_NAME")).toLowerCase(Locale.ROOT));
-                }
-            }
-            keys = indexes.values();
-            resource.uniqueKeys.put(table, keys);
-        }
         for (String query : reads) {
             List<String> compared = listNames(ASSIGNMENT, query.substring(Math.max(0, query.lastIndexOf("where"))));
-            if (keys.stream().noneMatch(compared::containsAll)) {
+            if (tables.listUniqueKeys(table).stream().noneMatch(key -> compared.containsAll(key.columns()))) {
                 return false;
             }
         }

@@ -154,6 +154,11 @@ final class UnseenWrites {
         }).toList();
     }
 
+    /** A service with steps rarely registers its database. */
+    static String hashByDatabase(Resource resource, Session session, String table) throws SQLException {
+        return listChecksums(resource, session, table).get(1);
+    }
+
     /** The names of tables are among them. */
     static List<String> listWords(String sql) {
         return sql == null ? List.of() : WORD.matcher(sql).results().map(MatchResult::group).toList();

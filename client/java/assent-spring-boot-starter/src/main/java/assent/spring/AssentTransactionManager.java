@@ -258,7 +258,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         }
         super.prepareSynchronization(status, definition);
         if (beans != null && status.hasTransaction() && status.isNewSynchronization()) {
-            TransactionSynchronizationManager.registerSynchronization(new UnwatchedSources(jta, beans));
+            TransactionSynchronizationManager.registerSynchronization(new UnwatchedSources(jta.doubtPolicy(), beans));
         }
         if (hidesViews && status.isNewSynchronization()) {
             TransactionSynchronizationManager.registerSynchronization(new Restoration(ending.get().views.hide()));

@@ -2,6 +2,7 @@ package assent.spring;
 
 import assent.client.AssentClient;
 import assent.client.internal.CallThreads;
+import assent.client.internal.DataSourceAlias;
 import assent.client.internal.GuardScope;
 import assent.client.internal.OwnSql;
 import assent.jta.AssentJta;
@@ -33,6 +34,7 @@ import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.datasource.SimpleConnectionHandle;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
+import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
@@ -84,7 +86,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         this.beans = beans;
         this.properties = properties;
         this.workerWrites = new WorkerWrites(properties.writingThreads(), new Calls());
-        this.unguardedWrites = new UnguardedWrites(properties, this::isInJta, this::fail);
+        this.unguardedWrites = new UnguardedWrites(beans, properties, this::isInJta, this::fail);
     }
 
     @Override
@@ -122,7 +124,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         if (!(bean instanceof DataSource source)) {
             return bean;
         }
-        DataSource result = properties.outsideDatasources().contains(name) ? source : watchSource(source, name, false);
+        DataSource result = properties.outsideDatasources().contains(name) ? source : watchSource(source, name);
         knownSources.add(result);
         return result;
     }
@@ -133,12 +135,12 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         boolean isFixed = chooser == DelegatingDataSource.class && !(wrapper instanceof TransactionAwareDataSourceProxy);
         DataSource target = isFixed ? wrapper.getTargetDataSource() : null;
         if (target != null && !knownSources.contains(target)) {
-            wrapper.setTargetDataSource(watchSource(target, name, true));
+            wrapper.setTargetDataSource(watchSource(target, name));
             knownSources.add(wrapper.getTargetDataSource());
         }
     }
 
-    private DataSource watchSource(DataSource source, String name, boolean isWrapped) {
+    private DataSource watchSource(DataSource source, String name) {
         if (Routes.isPool(source)) {
             return source;
         } else if (source instanceof DelegatingDataSource wrapper) {
@@ -146,7 +148,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
             return source;
         }
         try {
-            return (DataSource) createProxy(source, name, isWrapped);
+            return (DataSource) createProxy(source, name);
         } catch (RuntimeException | LinkageError e) {
             LOG.log(Level.WARNING, "A write through the DataSource bean ''{0}'' commits by itself, and cannot be noticed "
                     + "within a transaction: {1}. Use a pool of assent, or list the bean in assent.outside-datasources",
@@ -156,7 +158,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     }
 
     /** The proxy has the bean's class. Spring Boot's metrics read the fields of a pool, which starts at its first use. */
-    private Object createProxy(Object bean, String name, boolean isWrapped) {
+    private Object createProxy(Object bean, String name) {
         boolean subclass = !Proxy.isProxyClass(bean.getClass());
         boolean copies = subclass && !AopUtils.isAopProxy(bean);
         if (copies && hasFinalMethod(bean)) {
@@ -180,7 +182,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
             if (!copied.get() && !copied.getAndSet(true)) {
                 ReflectionUtils.shallowCopyFieldState(bean, proxy[0]);
             }
-            return isWrapped && hasLocalTransaction() ? connection : watch(connection, name);
+            return watch(connection, name, bean);
         });
         proxy[0] = factory.getProxy(bean.getClass().getClassLoader());
         if (copies) {
@@ -190,11 +192,17 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     }
 
     /** A lazy wrapper takes the connection of a local manager's transaction only at its first statement. */
-    private static boolean hasLocalTransaction() {
-        return TransactionSynchronizationManager.getResourceMap().values().stream().anyMatch(value ->
-                value instanceof ConnectionHolder holder && holder.getConnectionHandle() != null
+    private static boolean hasLazyTransaction(Object pool) {
+        return TransactionSynchronizationManager.getResourceMap().entrySet().stream().anyMatch(bound ->
+                bound.getKey() instanceof DelegatingDataSource wrapper && mayLeadTo(wrapper, DataSourceAlias.findPool(pool))
+                        && bound.getValue() instanceof ConnectionHolder holder && holder.getConnectionHandle() != null
                         && (!(holder.getConnectionHandle() instanceof SimpleConnectionHandle) // that of JPA's manager
                                 || (Boolean) new DirectFieldAccessor(holder).getPropertyValue("transactionActive")));
+    }
+
+    private static boolean mayLeadTo(DelegatingDataSource wrapper, Object pool) {
+        Object target = DataSourceAlias.findPool(wrapper);
+        return target == pool || target instanceof DelegatingDataSource || target instanceof AbstractRoutingDataSource;
     }
 
     /** A proxy could not pass such a call on. */
@@ -204,7 +212,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     }
 
     /** A local manager suspends the synchronizations before it takes the connection of its own transaction. */
-    private Connection watch(Connection connection, String name) throws SQLException {
+    private Connection watch(Connection connection, String name, Object pool) throws SQLException {
         if (escapes == null) {
             return connection;
         }
@@ -216,7 +224,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
                     + "writes commit by themselves. Use a pool of assent, or list the bean in assent.outside-datasources", name);
         }
         boolean outside = TransactionSynchronizationManager.isSynchronizationActive()
-                ? isInJta() || GuardScope.isOpen() && !isGeneratingId() : isBare && isHikari;
+                ? GuardScope.isOpen() ? !isGeneratingId() : isInJta() && !hasLazyTransaction(pool) : isBare && isHikari;
         boolean hasLocalManager = jta != null && jta.framework() instanceof SpringFramework spring && spring.hasLocalManager();
         hasLocalManager |= isHikari && isInJta();
         boolean mayHaveMessages = isHikari && (hasOutbox || CallThreads.isListener());

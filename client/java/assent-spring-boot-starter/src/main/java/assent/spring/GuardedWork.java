@@ -86,7 +86,10 @@ final class GuardedWork {
     }
 
     /** The work of one transaction, which may have entered the guard for a whole batch. */
-    private final class Work implements TransactionSynchronization, WriteRule {
+    final class Work implements TransactionSynchronization, WriteRule {
+        /** Whether its connection is watched. */
+        final boolean isSeen;
+
         private final ThreadState thread = threads.get();
         private final LocalScope scope = LocalScope.find();
         private final MissedIncrements increments = new MissedIncrements();
@@ -105,15 +108,24 @@ final class GuardedWork {
         private String keeper;
         private boolean isSuspended;
         private boolean hasLastCallback;
-        /** Until that last callback. */
         private boolean hasCommitted;
         private boolean watchesCallbacks;
 
-        Work(GuardEntry entry, boolean expectsWrite) {
+        Work(GuardEntry entry, boolean isSeen) {
+            this.isSeen = isSeen;
             this.method = entry.methods().get(0);
             this.call = entry.call();
             this.isEffect = entry.isEffect();
-            this.expectsWrite = expectsWrite;
+            this.expectsWrite = isSeen && HandlerWatch.CURRENT.get() == HandlerWatch.NONE && ACTIONS.contains(call.op());
+        }
+
+        boolean hasCommitted() {
+            return hasCommitted;
+        }
+
+        /** A consumer may well ignore a message. */
+        boolean isDelivery() {
+            return GuardEntry.isDelivery(call);
         }
 
         boolean isCurrent() {
@@ -231,6 +243,7 @@ final class GuardedWork {
 
         /** It follows the application's callbacks, which are part of the first call's work. */
         private void checkCommit() {
+            hasCommitted = true; // an earlier callback may have failed
             if (ACTIONS.contains(call.op())) {
                 committedCalls.swap(call.xid(), call.branch(), true);
             }
@@ -268,6 +281,10 @@ final class GuardedWork {
     /** Whether the guard row of this action or try has committed. Only the first call returns true. */
     boolean takeCommit(String xid, String branch) {
         return xid != null && branch != null && committedCalls.swap(xid, branch, null) != null;
+    }
+
+    Work findWork() {
+        return threads.get().findOpen();
     }
 
     boolean lacksCommit() {
@@ -310,12 +327,11 @@ final class GuardedWork {
     /** Returns whether the statements of its work will be seen. */
     boolean noteEntry(GuardEntry entry) {
         if (entry.mistake() != null) {
-            doubts.report(DoubtfulWork.SHARED_GUARDS, Refusal.IF_LISTED, entry.mistake());
+            doubts.report(DoubtfulWork.SHARED_GUARDS, entry.mayRefuse() ? Refusal.IF_LISTED : Refusal.NEVER, entry.mistake());
         }
         ThreadState thread = threads.get();
         boolean hasEnd = TransactionSynchronizationManager.isSynchronizationActive();
         boolean isSeen = thread.hasSeenGuard;
-        boolean isWatched = isSeen && HandlerWatch.CURRENT.get() == HandlerWatch.NONE;
         thread.guardConnection = thread.hasSeenGuard ? thread.guardConnection : null;
         thread.hasSeenGuard = false;
         thread.lacksCommit = isSeen && entry.runs() && !entry.isEffect() && !hasEnd;
@@ -326,7 +342,7 @@ final class GuardedWork {
             thread.hasPlainEnd = false;
         }
         if (entry.runs() && hasEnd && (thread.open == null || !thread.open.isCurrent())) {
-            thread.open = new Work(entry, isWatched && ACTIONS.contains(entry.call().op()));
+            thread.open = new Work(entry, isSeen);
             TransactionSynchronizationManager.registerSynchronization(thread.open);
             thread.open.scope.watchCommit(doubts, "the guarded work of " + thread.open.method, entry.isEffect());
         } else if (entry.runs() && hasEnd) {

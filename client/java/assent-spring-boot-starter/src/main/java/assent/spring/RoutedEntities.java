@@ -1,5 +1,6 @@
 package assent.spring;
 
+import assent.client.internal.DataSourceAlias;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy.Refusal;
@@ -9,6 +10,7 @@ import java.lang.ref.Reference;
 import java.lang.ref.ReferenceQueue;
 import java.lang.ref.WeakReference;
 import java.lang.reflect.Proxy;
+import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.IdentityHashMap;
 import java.util.List;
@@ -16,10 +18,12 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Consumer;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.hibernate.Hibernate;
 import org.hibernate.HibernateException;
 import org.hibernate.Version;
+import org.hibernate.engine.jdbc.connections.spi.ConnectionProvider;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.event.service.spi.EventListenerRegistry;
 import org.hibernate.event.spi.AbstractEvent;
@@ -78,20 +82,39 @@ final class RoutedEntities implements PersistEventListener, MergeEventListener {
         this.router = router;
     }
 
-    static void install(AssentJta jta, ListableBeanFactory beans) {
+    /** Returns the units that lead to no pool of assent. */
+    static List<ForeignUnit> install(AssentJta jta, ListableBeanFactory beans, boolean isSticky) {
+        List<ForeignUnit> foreign = new ArrayList<>();
         for (EntityManagerFactory factory : beans.getBeansOfType(EntityManagerFactory.class).values()) {
             if (factory instanceof EntityManagerFactoryInfo unit && unit.getDataSource() != null
                     && !Routes.isPool(unit.getDataSource()) && EntityManagers.isJta(unit)
                     && unit.getNativeEntityManagerFactory() instanceof SessionFactoryImplementor hibernate) {
-                if (Routes.findTarget(unit.getDataSource()) != unit.getDataSource()) {
-                    new RoutedEntities(jta, unit.getDataSource()).listen(hibernate.getEventEngine().getListenerRegistry());
-                } else if (OpenManagers.findOwner(unit.getDataSource()) == null) {
-                    jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, Refusal.NEVER, "under JTA, Hibernate asks the "
-                            + unit.getDataSource().getClass().getName() + " for each statement. If that chooses among databases, "
-                            + "an entity may be written to another than its own. Extend AbstractRoutingDataSource");
+                DataSource source = unit.getDataSource();
+                boolean isRouted = Routes.findTarget(source) != source;
+                if (isRouted && !isSticky) {
+                    new RoutedEntities(jta, source).listen(hibernate.getEventEngine().getListenerRegistry());
+                } else if (!isRouted && OpenManagers.findOwner(source) == null) {
+                    Object provider = hibernate.getServiceRegistry().getService(ConnectionProvider.class); // null with tenants
+                    if (provider != null && new BeanWrapperImpl(provider).isWritableProperty("dataSource")
+                            && hasOneDatabase(source)) {
+                        foreign.add(new ForeignUnit(jta, factory, source));
+                        new BeanWrapperImpl(provider).setPropertyValue("dataSource", foreign.get(foreign.size() - 1));
+                    } else if (!isSticky) {
+                        jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, Refusal.NEVER, "under JTA, Hibernate asks the "
+                                + source.getClass().getName() + " for each statement. If that chooses among databases, "
+                                + "an entity may be written to another than its own. Extend AbstractRoutingDataSource");
+                    }
                 }
             }
         }
+        return foreign;
+    }
+
+    /** Pools and drivers have one of these properties, unlike a router. */
+    private static boolean hasOneDatabase(DataSource source) {
+        BeanWrapperImpl pool = new BeanWrapperImpl(DataSourceAlias.findPool(source));
+        return Stream.of("jdbcUrl", "url", "dataSourceClassName")
+                .anyMatch(name -> pool.isReadableProperty(name) && pool.getPropertyValue(name) != null);
     }
 
     /** Hibernate accepts only one listener of a class for an event, and all proxies have the same. */

@@ -122,7 +122,10 @@ record SpringFramework(AssentJta jta, String localManager, boolean sideManager, 
         for (Map.Entry<Object, Object> bound : TransactionSynchronizationManager.getResourceMap().entrySet()) {
             if (bound.getKey() instanceof DataSource source && !Routes.isPool(source)
                     && bound.getValue() instanceof ConnectionHolder holder && holds(holder, connection)) {
-                return Routes.findTarget(source);
+                DataSource target = Routes.findTarget(source);
+                if (target != source) { // several sources that route nothing may share a connection
+                    return target;
+                }
             }
         }
         return null;

@@ -49,8 +49,9 @@ final class TransactionManagerCheck implements SmartInitializingSingleton {
                 properties.refusesAllDoubts(), beans.getBean(CacheUses.class).startWatching(jta, beans),
                 new MonitorCheck(MonitorCheck.CALLERS, beans), beans.getBean(ForeignPools.class).workerWrites()));
         properties.configure(jta.doubtPolicy());
-        if (BootClasses.HAS_HIBERNATE && !properties.stickyRouting()) {
-            RoutedEntities.install(jta, beans);
+        if (BootClasses.HAS_HIBERNATE) {
+            beans.getBean(ForeignPools.class).unguardedWrites().foreignUnits =
+                    RoutedEntities.install(jta, beans, properties.stickyRouting());
         }
     }
 

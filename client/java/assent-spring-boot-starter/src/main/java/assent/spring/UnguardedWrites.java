@@ -1,6 +1,6 @@
 package assent.spring;
 
-import assent.client.Call;
+import assent.client.internal.DataSourceAlias;
 import assent.client.internal.GuardEntry;
 import assent.client.internal.GuardScope;
 import assent.client.internal.HandlerWatch;
@@ -14,7 +14,9 @@ import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.WriteRule;
 import assent.spring.web.SentRequests;
 import assent.spring.web.SpringInternals;
+import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
@@ -23,6 +25,8 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.UnaryOperator;
+import javax.sql.DataSource;
+import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -33,9 +37,15 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 final class UnguardedWrites implements HandlerWatch.Factory {
     private static final Set<Integer> SEEMING_REFUSALS = Set.of(400, 402, 404, 410, 412, 422);
     private static final int CHECKED_QUERIES = 100;
+    /** The effects of an action that its guard row keeps. */
+    private static final int SENT_REQUEST = 1;
+    private static final int HAD_LISTENER = 2;
     private static final boolean HAS_ENTITIES = BootClasses.HAS_HIBERNATE && BootClasses.HAS_JPA;
 
+    volatile List<ForeignUnit> foreignUnits = List.of();
+
     private final DoubtPolicy doubts = new DoubtPolicy(System.getLogger("assent.spring"));
+    private final ListableBeanFactory beans;
     private final BooleanSupplier isInJta;
     /** Makes a JTA transaction rollback-only, because the application may catch a refusal. */
     private final Consumer<SQLException> failTransaction;
@@ -51,8 +61,10 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     /** The route of a try that has written without the guard. Only a guarded cancel shows that this is a mistake. */
     private volatile String unguardedTry;
 
-    UnguardedWrites(AssentProperties properties, BooleanSupplier isInJta, Consumer<SQLException> failTransaction) {
+    UnguardedWrites(ListableBeanFactory beans, AssentProperties properties, BooleanSupplier isInJta,
+            Consumer<SQLException> failTransaction) {
         properties.configure(doubts);
+        this.beans = beans;
         this.isInJta = isInJta;
         this.failTransaction = failTransaction;
     }
@@ -70,10 +82,19 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     @Override
     public void noteEntry(GuardEntry entry) {
         boolean isSeen = guardedWork.noteEntry(entry);
+        if (isSeen && entry.runs() && GuardScope.isOpen()) {
+            TransactionSynchronizationManager.registerSynchronization(new UnwatchedSources(doubts, beans));
+        }
         if (HandlerWatch.CURRENT.get() instanceof Handler handler) {
             handler.noteEntry(entry, isSeen);
             guardedHandlers.add(handler.name);
         }
+    }
+
+    @Override
+    public Runnable enlistUnits(DataSource source, Connection connection) {
+        List<ForeignUnit> units = foreignUnits.stream().filter(unit -> unit.pool == DataSourceAlias.findPool(source)).toList();
+        return units.isEmpty() || !GuardScope.isOpen() ? () -> { } : ForeignUnit.enlist(units, source, connection);
     }
 
     GuardedWork guardedWork() {
@@ -142,24 +163,6 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         }
     }
 
-    private static final class OwnTransaction implements TransactionSynchronization {
-        /** Whether its writes are seen. */
-        private final boolean isSeen;
-        /** A consumer may well ignore a message. */
-        private final boolean isDelivery;
-        private boolean hasCommitted;
-
-        OwnTransaction(boolean isSeen, boolean isDelivery) {
-            this.isSeen = isSeen;
-            this.isDelivery = isDelivery;
-        }
-
-        @Override
-        public void afterCompletion(int status) {
-            hasCommitted = status == STATUS_COMMITTED;
-        }
-    }
-
     /** One run of a handler. As a rule, it only notes writes. */
     private final class Handler implements HandlerWatch, WriteRule, TransactionSynchronization {
         private final String name;
@@ -186,14 +189,13 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         private boolean mayHaveWritten;
         private Runnable flush;
         private SentRequests requests;
-        /** The call whose effect it has entered last, or null if that is skipped. */
-        private Call running;
+        private BooleanSupplier callsGuard = () -> false;
         private boolean hasEffectReturned;
         /** Its effect runs on a connection that is watched, and has neither written apart nor sent a request. */
         private boolean isIdle;
         private int guardStatus = 200;
         /** The latest transaction of the application in which a static method has permitted the work, or null. */
-        private OwnTransaction own;
+        private GuardedWork.Work own;
 
         Handler(String route, String op) {
             this.hasRoute = route != null;
@@ -302,7 +304,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                         + "has not committed the connection that it has passed to the guard, so its work is lost. Call commit() "
                         + "before you respond, or use Guard.handle");
             }
-            boolean hasOwnCommit = own != null && own.hasCommitted;
+            boolean hasOwnCommit = own != null && own.hasCommitted();
             if (guardedWork.takeCommit(headers.apply("Assent-Xid"), headers.apply("Assent-Branch")) || hasOwnCommit) {
                 checkCommittedCall(status, hasOwnCommit && own.isSeen && !hasWritten);
             }
@@ -331,7 +333,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                 doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " has committed its guard "
                         + "row, but responds with " + status + ", so a repetition skips its work, and a rollback runs its "
                         + "compensation. Decline within the guard's transaction, by throwing Guard.Refusal");
-            } else if (isEmpty && isAction() && !own.isDelivery) {
+            } else if (isEmpty && isAction() && !own.isDelivery()) {
                 doubts.warn(DoubtfulWork.EMPTY_ACTIONS, Refusal.NEVER, explainEmptyAction());
             } else if (isEmpty && op.matches("compensate|cancel")) {
                 doubts.warn(DoubtfulWork.EMPTY_ACTIONS, Refusal.NEVER, "the " + op + " at " + name + " has changed no row, "
@@ -341,19 +343,15 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
         @Override
         public boolean hasOnlyGuardRows() {
-            return own != null && own.isSeen && !hasWritten && TransactionSynchronizationManager.isSynchronizationActive()
-                    && TransactionSynchronizationManager.getSynchronizations().contains(own)
-                    && !(HAS_ENTITIES && ChangedSessions.hasChanges());
+            return own != null && own.isSeen && !hasWritten && own.isCurrent() && !(HAS_ENTITIES && ChangedSessions.hasChanges());
         }
 
         void noteEntry(GuardEntry entry, boolean isSeen) {
             isIdle = isSeen && entry.runs();
             hasLocalEntry = !entry.isEffect() && !isInJta.getAsBoolean();
             hasEntered = true;
-            running = entry.runs() && entry.isEffect() ? entry.call() : null;
             if (entry.runs() && !entry.isEffect() && TransactionSynchronizationManager.isSynchronizationActive()) {
-                own = new OwnTransaction(isSeen, GuardEntry.isDelivery(entry.call()));
-                TransactionSynchronizationManager.registerSynchronization(own);
+                own = guardedWork.findWork();
             }
             if (GuardEntry.isDelivery(entry.call())) {
                 return;
@@ -378,8 +376,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             if (hasWritten && !Objects.requireNonNullElse(headers.apply("Assent-Attempt"), "0").equals("0")) {
                 doubts.warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, "a repeated " + op + " at " + name + " has written "
                         + "without a guard, so its work may be applied twice. Use Guard.handle");
-            } else if (op.matches("compensate|cancel|confirm") ? !guardedHandlers.isEmpty()
-                    : isAction() && hasRoute && !hasRun && guardedHandlers.contains(name)) {
+            } else if (op.matches("compensate|cancel|confirm") ? !guardedHandlers.isEmpty() || callsGuard.getAsBoolean()
+                    : isAction() && hasRoute && !hasRun && (guardedHandlers.contains(name) || callsGuard.getAsBoolean())) {
                 doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " reports success without "
                         + "having entered the guard, so it is never repeated. Cache no response, respond with an error if it "
                         + "cannot be done yet, and leave it to the guard whether there is work");
@@ -410,15 +408,30 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         }
 
         @Override
+        public int compareEffects(int recorded) {
+            int effects = (SentRequests.hasAny() ? SENT_REQUEST : 0) | (SpringInternals.hasLateCallbacks() ? HAD_LISTENER : 0);
+            int missing = isAction() || op.equals("confirm") ? 0 : recorded & ~effects;
+            if ((missing & SENT_REQUEST) != 0) {
+                doubts.warn(DoubtfulWork.SENT_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " sends no request, "
+                        + "although the work that it undoes has sent one. If that has changed data, the change stays");
+            }
+            if ((missing & HAD_LISTENER) != 0) {
+                doubts.warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, "the " + op + " at " + name + " has no after-commit "
+                        + "listener, although the work that it undoes had one. Its writes, tasks or mail stay. Use the outbox or "
+                        + "a confirm");
+            }
+            return isAction() && !"MESSAGE".equals(headers.apply("Assent-Mode")) ? effects : 0;
+        }
+
+        @Override
+        public void noteCode(BooleanSupplier given) {
+            callsGuard = given;
+        }
+
+        @Override
         public void prepareCommit(Runnable pending) {
             hasEffectReturned = true;
             isIdle &= !SentRequests.hasAny();
-            if (running != null && requests != null && isAction()) {
-                requests.recordAction(running.xid(), running.branch(), SpringInternals.hasLateCallbacks());
-            } else if (running != null && requests != null && !op.equals("confirm")) {
-                requests.checkUndoing(running.xid(), running.branch(), SpringInternals.hasLateCallbacks(), doubts,
-                        "the " + op + " at " + name);
-            }
             if ((!hasWritten || !increments.isEmpty()) && TransactionSynchronizationManager.isSynchronizationActive()) {
                 flush = pending;
                 TransactionSynchronizationManager.registerSynchronization(this);

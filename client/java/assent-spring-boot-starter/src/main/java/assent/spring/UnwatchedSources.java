@@ -1,6 +1,7 @@
 package assent.spring;
 
-import assent.jta.AssentJta;
+import assent.client.internal.DataSourceAlias;
+import assent.client.internal.GuardScope;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.Framework;
@@ -20,13 +21,13 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * watch. Its statements are unknown, but {@code JdbcTemplate} and MyBatis bind its connection to the transaction.
  */
 final class UnwatchedSources implements TransactionSynchronization {
-    private final AssentJta jta;
+    private final DoubtPolicy doubts;
     private final ListableBeanFactory beans;
     /** The class of such a source, or null. */
     private String used;
 
-    UnwatchedSources(AssentJta jta, ListableBeanFactory beans) {
-        this.jta = jta;
+    UnwatchedSources(DoubtPolicy doubts, ListableBeanFactory beans) {
+        this.doubts = doubts;
         this.beans = beans;
     }
 
@@ -40,7 +41,7 @@ final class UnwatchedSources implements TransactionSynchronization {
     public void beforeCompletion() {
         TransactionSynchronizationManager.getResourceMap().forEach((key, value) -> {
             if (key instanceof DataSource source && value instanceof ConnectionHolder holder && isUnwatched(source, holder)) {
-                used = source.getClass().getSimpleName();
+                used = DataSourceAlias.findPool(source).getClass().getSimpleName();
             }
         });
     }
@@ -48,20 +49,24 @@ final class UnwatchedSources implements TransactionSynchronization {
     @Override
     public void afterCompletion(int status) {
         if (used != null && status != STATUS_COMMITTED) {
-            jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a transaction has rolled back after "
+            doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a transaction has rolled back after "
                     + "using a " + used + " that is no bean. If that has written, its work stays. Use a pool of assent, or make "
                     + "it a bean, whose writes are checked");
         }
     }
 
-    /** A lazy proxy would open its connection to say what that wraps, so only an undelegated one is asked. */
+    /** A lazy proxy would open its connection to say what that wraps, so it is asked last. */
     private boolean isUnwatched(DataSource source, ConnectionHolder holder) {
+        if (Routes.isPool(source) || !(holder.getConnectionHandle() instanceof SimpleConnectionHandle handle)
+                || GuardScope.isOf(handle.getConnection())) {
+            return false;
+        }
+        DataSource pool = (DataSource) DataSourceAlias.findPool(source);
         try {
-            return !Routes.isPool(source) && !(source instanceof DelegatingDataSource)
-                    && holder.getConnectionHandle() instanceof SimpleConnectionHandle handle
-                    && !handle.getConnection().isWrapperFor(Framework.Tracked.class)
+            return !Routes.isPool(pool) && !(pool instanceof DelegatingDataSource)
                     && BeanFactoryUtils.beansOfTypeIncludingAncestors(beans, DataSource.class, false, false).values().stream()
-                            .noneMatch(bean -> bean == source);
+                            .noneMatch(bean -> DataSourceAlias.findPool(bean) == pool)
+                    && !handle.getConnection().isWrapperFor(Framework.Tracked.class);
         } catch (SQLException e) { // the application has closed it
             return false;
         }

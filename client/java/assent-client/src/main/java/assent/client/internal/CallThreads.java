@@ -17,21 +17,56 @@ public final class CallThreads {
     private static final AtomicLong UNCOMMITTED = new AtomicLong();
     private static final ThreadLocal<AtomicLong> OPEN = ThreadLocal.withInitial(AtomicLong::new);
     private static final ThreadLocal<Boolean> OUTSIDE_JOIN = ThreadLocal.withInitial(() -> false);
+    /** The request that this thread serves, or that has created it. */
+    private static final ThreadLocal<Request> REQUEST = new InheritableThreadLocal<>() {
+        @Override
+        protected Request childValue(Request parent) {
+            return parent != null && parent.isOwn() ? parent : null;
+        }
+    };
     private static volatile boolean hasCalls;
+
+    /** The threads that a request creates work for it until it ends. A pool may then keep them for others. */
+    public static final class Request {
+        private final AtomicLong owner = OPEN.get();
+        /** Its part of {@link #UNCOMMITTED}, and 1 for its end. */
+        private final AtomicLong uncommitted = new AtomicLong(owner.get());
+
+        public Request() {
+            REQUEST.set(this);
+        }
+
+        private boolean isOwn() {
+            return owner == OPEN.get();
+        }
+
+        public void end() {
+            uncommitted.incrementAndGet();
+            REQUEST.remove();
+        }
+    }
 
     /** A transaction that could hand work to another thread. Any thread may end it, once. */
     public static final class Opened {
         private final AtomicLong own = OPEN.get();
+        private final Request request = REQUEST.get() != null && REQUEST.get().isOwn() ? REQUEST.get() : null;
 
         public Opened() {
-            UNCOMMITTED.incrementAndGet();
+            count(1);
             own.incrementAndGet();
+        }
+
+        private void count(int change) {
+            UNCOMMITTED.addAndGet(change);
+            if (request != null) {
+                request.uncommitted.addAndGet(change);
+            }
         }
 
         public void end(boolean committed) {
             own.decrementAndGet();
             if (committed) {
-                UNCOMMITTED.decrementAndGet();
+                count(-1);
             }
         }
     }
@@ -56,13 +91,14 @@ public final class CallThreads {
     public static void noteForeignCall() {
         noteArrival();
         if (OPEN.get().get() == 0) {
-            UNCOMMITTED.incrementAndGet();
+            new Opened().end(false);
         }
     }
 
-    /** False if all transactions but this thread's open ones have committed, so that none can have lost work to this thread. */
+    /** False if all transactions that can have lost work to this thread have committed. Its own open ones do not count. */
     public static boolean hasUncommittedCalls() {
-        return UNCOMMITTED.get() > OPEN.get().get();
+        Request creator = REQUEST.get();
+        return (creator == null || creator.uncommitted.get() > 0) && UNCOMMITTED.get() > OPEN.get().get();
     }
 
     /** Whether this thread serves a request that carries a transaction, but has not joined it yet or has already left it. */

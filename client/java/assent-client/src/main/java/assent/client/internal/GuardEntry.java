@@ -10,8 +10,9 @@ import java.util.List;
  * @param isEffect whether the guard has begun the transaction
  * @param methods those of the application that have entered the guard, from the innermost
  * @param mistake why the call may be no true repetition, or null
+ * @param mayRefuse false if correct code can cause that mistake, as after a renaming
  */
-public record GuardEntry(Call call, boolean runs, boolean isEffect, List<String> methods, String mistake) {
+public record GuardEntry(Call call, boolean runs, boolean isEffect, List<String> methods, String mistake, boolean mayRefuse) {
     /** Whether it stands for a broker's message. */
     public static boolean isDelivery(Call call) {
         return call.branch().startsWith("consumer:");

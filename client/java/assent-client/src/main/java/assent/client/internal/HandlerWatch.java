@@ -1,6 +1,9 @@
 package assent.client.internal;
 
+import java.sql.Connection;
+import java.util.function.BooleanSupplier;
 import java.util.function.UnaryOperator;
+import javax.sql.DataSource;
 
 /** Not part of the API. Learns when the handler of a participant's call is within a Spring transaction of the guard. */
 public interface HandlerWatch {
@@ -21,6 +24,11 @@ public interface HandlerWatch {
         default void noteEntry(GuardEntry entry) {
         }
 
+        /** The guard has begun a transaction of a JDBC manager. Returns the last step before its commit. */
+        default Runnable enlistUnits(DataSource source, Connection connection) {
+            return () -> { };
+        }
+
         /** False if the thread's dirty sessions of Hibernate only have values without {@code equals}. */
         default boolean hasChangedEntities() {
             return true;
@@ -29,6 +37,15 @@ public interface HandlerWatch {
 
     /** Those of its request, before the handler runs. */
     default void noteHeaders(UnaryOperator<String> headers) {
+    }
+
+    /** {@code callsGuard} says whether the handler's code has a call of the guard. */
+    default void noteCode(BooleanSupplier callsGuard) {
+    }
+
+    /** The effect has returned. Takes the two bits that its guard row has kept for the branch, and returns those to add. */
+    default int compareEffects(int recorded) {
+        return 0;
     }
 
     /** Throws to refuse the call. Otherwise {@link #leaveGuard} follows. */

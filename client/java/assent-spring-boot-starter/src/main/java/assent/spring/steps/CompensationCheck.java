@@ -7,8 +7,10 @@ import assent.jta.StepTransactions.Changes;
 import java.sql.Connection;
 import java.util.List;
 import java.util.Map;
+import java.util.OptionalInt;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Function;
+import java.util.stream.IntStream;
 import org.springframework.jdbc.core.JdbcTemplate;
 
 /**
@@ -17,6 +19,11 @@ import org.springframework.jdbc.core.JdbcTemplate;
  */
 final class CompensationCheck {
     private static final int CALLS_MAX = 1000;
+    /** The token has a field for each table: its checksum, and a bit that says that rows were modified and none inserted. */
+    private static final int FIELDS = 6;
+    private static final int FIELD_BITS = 10;
+    private static final long HAS_FIELDS = 1L << FIELDS * FIELD_BITS;
+    /** The token has only a bit for each table, because they are more. Earlier releases know only this layout. */
     private static final long IS_KNOWN = Changes.ALL + 1;
     /** The token of a step whose compensation takes the result, which may tell it of any table, if the step has only read. */
     private static final long HAS_ONLY_READ = 2;
@@ -25,8 +32,8 @@ final class CompensationCheck {
     /** By a step's name, the tables that any of its calls have written, and those of the steps that it has called. */
     private final Map<String, Long> ownTables = new ConcurrentHashMap<>();
     private final Map<String, Long> innerTables = new ConcurrentHashMap<>();
-    /** By a step's name and token, the tables in which each of those calls has updated or deleted rows, but inserted none. */
-    private final Map<List<Object>, List<String>> modifiedTables = new ConcurrentHashMap<>();
+    /** By a step's name and a checksum. They only make a warning more exact. */
+    private final Map<List<Object>, String> tableNames = new ConcurrentHashMap<>();
 
     /** Call it after the step's last statement, when its method has returned. {@code outer} has called it, or is null. */
     void recordStep(BoundStep step, StepMethod outer, String xid, String branch, Changes changes) {
@@ -37,31 +44,49 @@ final class CompensationCheck {
             }
         }
         long token = step.method.cancel.takesResult() ? changes.hasOnlyRead() ? HAS_ONLY_READ : 0
-                : changes.written() != Changes.ALL ? IS_KNOWN | changes.written() : 0;
-        if (token != 0 && calls.merge(List.of(step.method.name, token), 1,
-                (count, one) -> Math.min(count, CALLS_MAX) + one) <= CALLS_MAX) {
-            modifiedTables.merge(List.of(step.method.name, token), changes.onlyModified().stream().sorted().toList(),
-                    (earlier, now) -> earlier.stream().filter(now::contains).toList());
+                : changes.written() != Changes.ALL ? encodeTables(changes) : 0;
+        if (token != 0 && admitCall(step, token)) {
+            changes.tables().keySet()
+                    .forEach(table -> tableNames.put(List.of(step.method.name, Changes.computeChecksum(table)), table));
             run(step, jdbc -> jdbc.update("update assent_branch set token = ? where xid = ? and branch = ?", token, xid, branch));
         }
     }
 
-    /**
-     * Call it before a callback whose step has committed. Returns the token for {@link #checkCallback}. A confirm reads it only
-     * if a try of its step has only read in this process.
-     */
+    private boolean admitCall(BoundStep step, Object kind) {
+        return calls.merge(List.of(step.method.name, kind), 1, (count, one) -> Math.min(count, CALLS_MAX) + one) <= CALLS_MAX;
+    }
+
+    private static long encodeTables(Changes changes) {
+        return changes.tables().size() > FIELDS ? IS_KNOWN | changes.written() : HAS_FIELDS | changes.tables().entrySet().stream()
+                .mapToLong(table -> Changes.computeChecksum(table.getKey()) << 1 | (table.getValue() ? 1 : 0)).sorted()
+                .reduce(0, (fields, field) -> fields << FIELD_BITS | field);
+    }
+
+    private static IntStream listFields(long token) {
+        return IntStream.range(0, token / HAS_FIELDS == 1 ? FIELDS : 0)
+                .map(index -> (int) (token >> FIELD_BITS * index) & (1 << FIELD_BITS) - 1).filter(field -> field != 0);
+    }
+
+    private static long convertToBits(long token) {
+        return token / HAS_FIELDS != 1 ? token
+                : listFields(token).mapToLong(field -> Changes.findBit(field >> 1)).reduce(IS_KNOWN, (bits, bit) -> bits | bit);
+    }
+
+    /** Call it before a callback whose step has committed. Returns the token for {@link #checkCallback}. */
     long prepareCallback(BoundStep step, Call call, Doubts.Call doubt) {
-        boolean needsToken = doubt.compensates() || calls.containsKey(List.<Object>of(step.method.name, HAS_ONLY_READ));
-        long token = !needsToken ? 0 : run(step, jdbc -> jdbc.queryForList(
-                "select token from assent_branch where xid = ? and branch = ?", Long.class, call.xid(), call.branch())
+        boolean needsToken = doubt.compensates() || step.method.cancel.takesResult() && admitCall(step, call.op())
+                || calls.containsKey(List.<Object>of(step.method.name, HAS_ONLY_READ));
+        long token = !needsToken ? 0 : run(step, jdbc -> jdbc.queryForList( // a plain query would take a snapshot
+                "select token from assent_branch where xid = ? and branch = ? for update", Long.class, call.xid(), call.branch())
                 .stream().findFirst().orElse(0L)); // the connection's character set may lack a character of the xid
         token = doubt.compensates() || token == HAS_ONLY_READ ? token : 0;
-        doubt.setExpectsChange(token > IS_KNOWN);
+        doubt.setExpectsChange(convertToBits(token) > IS_KNOWN);
         return token;
     }
 
     /** Call it after the last statement of a callback whose step has committed. */
-    void checkCallback(BoundStep step, Call call, long token, Changes changes, Doubts.Call doubt) {
+    void checkCallback(BoundStep step, Call call, long stored, Changes changes, Doubts.Call doubt) {
+        long token = convertToBits(stored);
         if (changes.written() == 0 && changes.missedRows()) {
             doubt.setExpectsChange(false); // one warning is enough
             doubt.warn("its " + call.op() + " has matched no row, but counts as done. Throw or return false to have it repeated");
@@ -82,18 +107,20 @@ final class CompensationCheck {
                         "an UPDATE of its " + call.op() + " has matched no row, but that counts as done. Throw or "
                         + "return false to have it repeated");
             } else if (token > IS_KNOWN && (changes.written() & token) != 0) { // otherwise it undoes the step in another way
-                checkOmissions(step, token, changes, doubt);
+                checkOmissions(step, stored, changes, doubt);
             }
         }
     }
 
     /** Inserted rows may be meant to stay, as those of an audit log are. A trigger may undo the others. */
     private void checkOmissions(BoundStep step, long token, Changes changes, Doubts.Call doubt) {
-        List<String> omitted = modifiedTables.getOrDefault(List.<Object>of(step.method.name, token), List.of()).stream()
-                .filter(table -> !changes.mayHaveWritten(table)).toList();
-        if (!omitted.isEmpty() && !hasTrigger(step, changes.written())) {
-            doubt.logOnce("its compensation does not write the table " + omitted.get(0) + ", in which the step has updated or "
-                    + "deleted rows, so that change stays after the rollback");
+        OptionalInt omitted = listFields(token).filter(field -> (field & 1) != 0).map(field -> field >> 1)
+                .filter(checksum -> !changes.mayHaveWritten(word -> Changes.computeChecksum(word) == checksum)).findFirst();
+        if (omitted.isPresent() && !hasTrigger(step, changes.written())) {
+            String name = tableNames.get(List.<Object>of(step.method.name, omitted.getAsInt()));
+            doubt.logOnce("its compensation does not write " + (name != null ? "the table " + name
+                    : "a table other than " + String.join(" and ", changes.tables().keySet())) + ", in which the step has "
+                    + "updated or deleted rows, so that change stays after the rollback");
         }
     }
 

@@ -16,6 +16,7 @@ import java.util.Objects;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.stream.Collectors;
+import org.hibernate.Hibernate;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.core.NestedExceptionUtils;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
@@ -57,7 +58,8 @@ final class ReturnedAssociations {
         if (isCollection) {
             collections.add(new Members(value, members));
         }
-        for (Object member : members) {
+        for (Object each : members) {
+            Object member = isProxy(each) && Hibernate.isInitialized(each) ? Hibernate.unproxy(each) : each;
             if (isEntity(member) && seen.size() < ENTITIES_MAX && seen.add(member)) {
                 fields.addAll(StepEntities.listValues(new Object[] {member}, 0));
             }

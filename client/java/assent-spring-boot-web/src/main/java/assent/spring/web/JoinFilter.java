@@ -163,6 +163,9 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
         if (joined != null && joined.writtenTables() != null) {
             response.setHeader(AssentPropagation.WRITTEN_TABLES_HEADER, joined.writtenTables());
         }
+        if (joined != null && joined.stepTables() != null) {
+            response.setHeader(AssentPropagation.STEP_TABLES_HEADER, joined.stepTables());
+        }
         if (joined != null && joined.hasRunStep()) {
             response.setHeader(AssentPropagation.RAN_STEP_HEADER, "true");
         }

@@ -85,7 +85,12 @@ public final class JoinedSynchronizations implements AutoCloseable {
         }
     }
 
+    void enterHandler() {
+        joined.noteHandler(true);
+    }
+
     void leaveHandler() {
+        joined.noteHandler(false);
         hasLeftHandler = true;
     }
 

@@ -1,5 +1,6 @@
 package assent.spring.web;
 
+import assent.client.internal.CallThreads;
 import assent.client.internal.HandlerWatch;
 import assent.client.internal.ResponseChecks;
 import assent.client.internal.WorkerResults;
@@ -57,6 +58,7 @@ final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
         watchCall(request, null);
         int status = HttpServletResponse.SC_INTERNAL_SERVER_ERROR;
         ResponseChecks checks = ResponseChecks.watchThread();
+        CallThreads.Request threads = new CallThreads.Request();
         try {
             chain.doFilter(request, response);
             status = response.getStatus();
@@ -64,6 +66,7 @@ final class ParticipantFilter extends OncePerRequestFilter implements Ordered {
                 checkStatus(response);
             }
         } finally {
+            threads.end();
             HandlerWatch.CURRENT.remove();
             checks.checkStatus(status, !request.isAsyncStarted());
         }
