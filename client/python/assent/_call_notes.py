@@ -39,7 +39,8 @@ def compute_checksum(text: str, body: bytes = b"") -> int:
 
 
 def name_note(call: Call) -> tuple[str, str]:
-    return make_scoped_key(call), f"!note-{hashlib.sha256(call.branch.encode()).hexdigest()[:16]}"
+    key = make_scoped_key(call) if call.incarnation or call.token else call.xid
+    return key, f"!note-{hashlib.sha256(call.branch.encode()).hexdigest()[:16]}"
 
 
 async def write_note(database: Database, table: str, call: Call, note: int) -> None:

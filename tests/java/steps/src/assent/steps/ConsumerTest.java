@@ -637,6 +637,8 @@ class ConsumerTest {
                 assertTrue(consumer.consume(id, () -> consumer.credit(account), NOTHING));
                 assertFalse(consumer.consumeElsewhere(id, () -> consumer.credit(account)));
             });
+            assertEquals(List.of(0L), Service.connect(database).queryForList(
+                    "select token from assent_branch where xid = ? and branch like 'consumer:%'", Long.class, id));
             String foreign = createId(); // as if another process had handled it
             Service.connect(database).update("update assent_branch set xid = ? where xid = ?", foreign, id);
             Trial warning = new Trial(consumer, database, false);

@@ -59,10 +59,10 @@ final class CallSites {
     static Verdict enter(Call call, GuardRows rows, boolean fenced, Object effect, int requestHash) throws SQLException {
         boolean isDelivery = GuardEntry.isDelivery(call);
         List<StackFrame> frames = listCallers(isDelivery ? METHODS_MAX : 2);
-        if (isDelivery) {
-            rows.setConsumer(hashCallers(frames));
-        }
         Verdict verdict = fenced ? rows.enter() : rows.enterUnfinished();
+        if (isDelivery && verdict == Verdict.RUN) {
+            new CallNote(rows, call).recordConsumer(hashCallers(frames));
+        }
         if (frames.isEmpty() || frames.get(0).getClassName().startsWith("assent.spring.steps.")) { // it has its own checks
             return verdict;
         }
@@ -74,7 +74,7 @@ final class CallSites {
         String mistake = compare(call, verdict, site, values.hashCode(), effect);
         boolean mayRefuse = mistake != null;
         if (!mayRefuse && isDelivery && verdict == Verdict.DUPLICATE
-                && (rows.hasOtherConsumer() || hasOtherEffect(call, effect))) {
+                && (hasOtherEffect(call, effect) || new CallNote(rows, call).hasOtherConsumer(hashCallers(frames)))) {
             mistake = "the guard skips the work at " + site + ", because other code has handled the same message under the same "
                     + "name. Unless that was an earlier release of this consumer, give each a name of its own";
         }
@@ -119,7 +119,7 @@ final class CallSites {
 
     /** It is never 0. Lines and the numbers of lambdas change with most releases, so they do not count. */
     private static long hashCallers(List<StackFrame> frames) {
-        return 1 + Integer.toUnsignedLong(frames.stream().limit(2)
+        return 1 | Integer.toUnsignedLong(frames.stream().limit(2)
                 .map(frame -> SERIAL.matcher(GuardEntry.nameMethod(frame)).replaceAll("")).toList().hashCode());
     }
 

@@ -319,7 +319,7 @@ public final class Guard {
                     throw new SQLException("the effect has closed the guard's connection, which rolls its work back");
                 }
                 if (!GuardEntry.isDelivery(call)) {
-                    rows.recordEffects(HandlerWatch.CURRENT.get().compareEffects(rows.getEffects()));
+                    HandlerWatch.CURRENT.get().compareEffects(new CallNote(rows, call));
                 }
             }
             if (!fenced && verdict.isSuccess()) {

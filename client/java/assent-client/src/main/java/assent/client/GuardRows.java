@@ -37,8 +37,6 @@ final class GuardRows {
     private static final int RETRIABLE = 7;
     /** The token of a plain row that a transaction has claimed. */
     private static final long CLAIMED = 1;
-    /** Guards only ask whether {@code calls} is 1, so its two highest bits are free. */
-    private static final int EFFECTS_SHIFT = 29;
     private static final String INSERT = "insert into assent_branch (state, token, xid, branch) values (?, ?, ?, ?) ";
     private static final String UPSERT = INSERT + "on duplicate key update calls = calls + 1";
     private static final String SELECT_EXACT = "select state, token, calls from assent_branch where xid = ? and branch = ? and "
@@ -67,14 +65,14 @@ final class GuardRows {
     private static final Pattern ENGINE_WITHOUT_TRANSACTIONS =
             Pattern.compile("\\n\\) ENGINE=(?:MyISAM|MRG_|Aria|MEMORY|BLACKHOLE)");
     private static final int TABLE_ACCESS_DENIED = 1142;
-    private static final Row NO_ROW = new Row(0, 0, false, 0, null);
+    private static final Row NO_ROW = new Row(0, 0, false, null);
     private static final String LACKS_KEY =
             "the table assent_branch lacks its primary key (xid, branch), as after a copy or partitioning by time: add it";
     private static final String LACKS_TRANSACTIONS = "the table assent_branch has an engine without transactions, so a failed "
             + "call would keep its row: convert it to InnoDB";
 
     /** {@code found} is false if the row did not exist before this call. {@code next} was read with it, or is null. */
-    private record Row(int state, long token, boolean found, int effects, Row next) {
+    private record Row(int state, long token, boolean found, Row next) {
     }
 
     private interface Reader<T> {
@@ -89,8 +87,6 @@ final class GuardRows {
     /** The branch's state and largest token, wherever they are kept. */
     private Row row;
     private boolean shared;
-    /** A message has no fencing token, so its row keeps this checksum of the consumer's code instead. Otherwise it is 0. */
-    private long consumer;
     /** The table's definition is hidden. */
     private boolean needsProbe;
     /** The factor of the state that the verdict {@code RUN} writes. */
@@ -161,38 +157,6 @@ final class GuardRows {
         }
         store(verdict == Verdict.RUN ? sign * state : state, Math.max(call.token(), row.token));
         return verdict;
-    }
-
-    void setConsumer(long checksum) {
-        consumer = checksum;
-    }
-
-    boolean hasOtherConsumer() {
-        return consumer != 0 && row.token != 0 && row.token != consumer;
-    }
-
-    int getEffects() {
-        return row == null ? 0 : row.effects;
-    }
-
-    /** They only serve a warning, so the work may have left its transaction aborted, or the table out of reach. */
-    void recordEffects(int effects) throws SQLException {
-        if (effects == 0) {
-            return;
-        }
-        try {
-            if (postgresql) {
-                execute("savepoint assent_effects");
-            }
-            execute("update assent_branch set calls = calls | ? where xid = ? and branch = ?", effects << EFFECTS_SHIFT,
-                    scopedKey == null ? call.xid() : scopedKey, call.branch());
-        } catch (SQLException e) {
-            if (!String.valueOf(e.getSQLState()).matches("42...|22...|25...")) {
-                throw e;
-            } else if (postgresql && !e.getSQLState().equals("25P02")) {
-                execute("rollback to savepoint assent_effects");
-            }
-        }
     }
 
     private void store(int state, long token) throws SQLException {
@@ -325,7 +289,7 @@ final class GuardRows {
     private void lock(int first) throws SQLException {
         checkTable();
         if (scopedKey == null) {
-            row = lockPlain(first, consumer != 0 ? consumer : call.token());
+            row = lockPlain(first, call.token());
         } else {
             row = !postgresql || first == UNBOUND ? insertOrLock(scopedKey, SHARED, call.token()) : execute(INSERT_BOTH,
                     SHARED, call.token(), scopedKey, call.branch(), applySign(first), CLAIMED, call.xid(), call.branch());
@@ -355,7 +319,7 @@ final class GuardRows {
         if (state != own.state || token != own.token) {
             update(scopedKey, state, token);
         }
-        row = new Row(plain.state, token, found, own.effects, null);
+        row = new Row(plain.state, token, found, null);
     }
 
     /** Of the calls that find no state, only a try runs. */
@@ -392,7 +356,7 @@ final class GuardRows {
         if (needsProbe) {
             probeTable(key, state, token);
         }
-        return new Row(state, token, false, 0, null);
+        return new Row(state, token, false, null);
     }
 
     /** A repetition must meet the row that has just been inserted, and a rollback must undo that repetition. */
@@ -479,6 +443,18 @@ final class GuardRows {
                 + "where xid = ? and branch = ?", state, token, key, call.branch());
     }
 
+    boolean isPostgresql() {
+        return postgresql;
+    }
+
+    /** Returns 0 if the statement has no row. */
+    long readNumber(String sql, Object... values) throws SQLException {
+        return run(statement -> {
+            ResultSet rows = statement.getResultSet();
+            return rows != null && rows.next() ? rows.getLong(1) : 0;
+        }, sql, values);
+    }
+
     private Row execute(String sql, Object... values) throws SQLException {
         return run(statement -> {
             ResultSet rows = statement.getResultSet();
@@ -493,8 +469,7 @@ final class GuardRows {
     }
 
     private static Row readRow(ResultSet rows, int column, Row next) throws SQLException {
-        int calls = rows.getInt(column + 2);
-        return new Row(rows.getInt(column), rows.getLong(column + 1), calls != 1, calls >> EFFECTS_SHIFT, next);
+        return new Row(rows.getInt(column), rows.getLong(column + 1), rows.getInt(column + 2) != 1, next);
     }
 
     /** MySQL's driver replaces the characters that its connection lacks with '?', which would make different ids equal. */

@@ -181,8 +181,12 @@ final class OutboxMessage {
             return text;
         }
         fields.put("keyBase64", Base64.getEncoder().encodeToString(key));
+        return "sha256:" + computeSha256(key);
+    }
+
+    static String computeSha256(byte[] bytes) {
         try {
-            return "sha256:" + HexFormat.of().formatHex(MessageDigest.getInstance("SHA-256").digest(key));
+            return HexFormat.of().formatHex(MessageDigest.getInstance("SHA-256").digest(bytes));
         } catch (NoSuchAlgorithmException e) {
             throw new IllegalStateException(e);
         }

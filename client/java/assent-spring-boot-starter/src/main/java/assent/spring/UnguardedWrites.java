@@ -37,9 +37,6 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 final class UnguardedWrites implements HandlerWatch.Factory {
     private static final Set<Integer> SEEMING_REFUSALS = Set.of(400, 402, 404, 410, 412, 422);
     private static final int CHECKED_QUERIES = 100;
-    /** The effects of an action that its guard row keeps. */
-    private static final int SENT_REQUEST = 1;
-    private static final int HAD_LISTENER = 2;
     private static final boolean HAS_ENTITIES = BootClasses.HAS_HIBERNATE && BootClasses.HAS_JPA;
 
     volatile List<ForeignUnit> foreignUnits = List.of();
@@ -408,19 +405,22 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         }
 
         @Override
-        public int compareEffects(int recorded) {
-            int effects = (SentRequests.hasAny() ? SENT_REQUEST : 0) | (SpringInternals.hasLateCallbacks() ? HAD_LISTENER : 0);
-            int missing = isAction() || op.equals("confirm") ? 0 : recorded & ~effects;
-            if ((missing & SENT_REQUEST) != 0) {
+        public void compareEffects(Note note) throws SQLException {
+            long effects = (SentRequests.hasAny() ? Note.SENT_REQUEST : 0)
+                    | (SpringInternals.hasLateCallbacks() ? Note.HAD_LISTENER : 0);
+            if (effects != 0 && isAction() && !"MESSAGE".equals(headers.apply("Assent-Mode"))) {
+                note.write(effects);
+            }
+            long missing = isAction() || op.equals("confirm") ? 0 : note.read() & ~effects;
+            if ((missing & Note.SENT_REQUEST) != 0) {
                 doubts.warn(DoubtfulWork.SENT_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " sends no request, "
                         + "although the work that it undoes has sent one. If that has changed data, the change stays");
             }
-            if ((missing & HAD_LISTENER) != 0) {
+            if ((missing & Note.HAD_LISTENER) != 0) {
                 doubts.warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, "the " + op + " at " + name + " has no after-commit "
                         + "listener, although the work that it undoes had one. Its writes, tasks or mail stay. Use the outbox or "
                         + "a confirm");
             }
-            return isAction() && !"MESSAGE".equals(headers.apply("Assent-Mode")) ? effects : 0;
         }
 
         @Override

@@ -1,6 +1,7 @@
 package assent.client.internal;
 
 import java.sql.Connection;
+import java.sql.SQLException;
 import java.util.function.BooleanSupplier;
 import java.util.function.UnaryOperator;
 import javax.sql.DataSource;
@@ -43,9 +44,18 @@ public interface HandlerWatch {
     default void noteCode(BooleanSupplier callsGuard) {
     }
 
-    /** The effect has returned. Takes the two bits that its guard row has kept for the branch, and returns those to add. */
-    default int compareEffects(int recorded) {
-        return 0;
+    /** The effects of an action outside the database, which its compensation can read in any process. */
+    interface Note {
+        long SENT_REQUEST = 1L << 32;
+        long HAD_LISTENER = 1L << 62;
+
+        long read() throws SQLException;
+
+        void write(long facts) throws SQLException;
+    }
+
+    /** The effect has returned. */
+    default void compareEffects(Note note) throws SQLException {
     }
 
     /** Throws to refuse the call. Otherwise {@link #leaveGuard} follows. */
