@@ -136,6 +136,9 @@ def test_a_compensation_that_changes_more_rows_than_its_step(shop, client, caplo
                 rows.bulk_create(DjangoAccount(id=one, balance=0) for one in ids)
             elif verb == "insert":
                 session.add_all(Account(id=one, balance=0) for one in ids)
+            elif verb == "join" and not shop.is_django:
+                session.execute(sqlalchemy.text("update account a, joined_points p set a.balance = 2, p.n = 2 where a.id = :id"),
+                                {"id": ids[0]})
             elif verb == "update":
                 rows.update(balance=1) if shop.is_django else rows.update({"balance": 1})
             elif verb == "delete":
@@ -145,12 +148,13 @@ def test_a_compensation_that_changes_more_rows_than_its_step(shop, client, caplo
         return 1
 
     shop.inside = {"tcc": lambda session: change(session, done), "cancel": lambda session: change(session, undone)}
+    shop.server.run("create table if not exists joined_points as select 0 as n")
     for done, undone, report in [
             (["update a"], ["update a b"], "logged"), (["update a", "update b"], ["update a b"], ""),
             (["update a"], ["update a", "update a"], ""), (["update a"], ["delete a"], "logged"),
             (["insert c", "update c"], ["delete c"], ""), (["insert c"], ["delete a", "delete c"], "logged"),
             (["insert c d"], ["update c d"], ""), (["insert c d e f g h i"], ["delete c d e f g h i"], ""),
-            (["save a"], ["update a"], "logged"), (["save a"], ["save a"], "")]:
+            (["save a"], ["update a"], "logged"), (["save a"], ["save a"], ""), (["update a"], ["join a"], "")]:
         name = secrets.token_hex(8)
         shop.server.run(f"insert into account values ('{name}a', 0), ('{name}b', 0)")
         with expect_report(report, "the compensation of", caplog):
@@ -158,3 +162,4 @@ def test_a_compensation_that_changes_more_rows_than_its_step(shop, client, caplo
                 shop.send((shop.tcc, 0))
                 raise KeyError
             shop.check(tx, "ROLLED_BACK", 100)
+    shop.server.run("drop table joined_points")

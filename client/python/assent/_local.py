@@ -40,7 +40,7 @@ from ._savepoints import (
     watch_miss,
 )
 from ._scope import Block, current, is_incidental, warn_once
-from ._sql_text import WRITE, calls_routine, has_writing_clause, read_start, reads_catalog
+from ._sql_text import JOINED_UPDATE, WRITE, calls_routine, has_writing_clause, read_start, reads_catalog
 from ._unseen_writes import TableUsage, check_outside_rows
 
 IN_USE = "another block is using the connection: give each thread or task one of its own, as from a pool"
@@ -236,6 +236,7 @@ class Local:
             if has_written or not is_update:
                 written[found[1]] = written.get(found[1]) or is_change
             if is_change or not found[0].startswith(("update", "delete")):
+                rows = -1 if JOINED_UPDATE.match(found.string) else rows
                 self.row_counts.setdefault((found[1], found[0][:6] if is_change else "insert"), []).append(rows)
             if is_change and self.replaced is not None:
                 self.replaced.note_update(found[1])

@@ -20,6 +20,7 @@ SETS_ISOLATION = re.compile(
     r"set\s+(?:session\s+|@@(?:session\.)?)?(?:transaction\s+isolation|(?:tx|transaction)_isolation)"
 )
 NAME = r"""(?:[`"]?[\w$]+[`"]?\.)*[`"]?([\w$]+)"""
+JOINED_UPDATE = re.compile(r"update\b[^=]*?(?:,|\bjoin\b)")  # MySQL counts the rows of all its tables together
 WRITE = re.compile(
     r"\b(?:(?:insert|replace|merge)\s+(?:ignore\s+)?into|(?<!for )(?<!key )(?<!do )update|delete\s+from|copy)"
     rf"\s+(?:(?:ignore|low_priority|only)\s+)*{NAME}"

@@ -59,7 +59,8 @@ class WrittenTablesTest {
         Service.CLIENT.post("/resource/plain-" + kind + "/test", Map.of());
         try (Service started = start(database, kind)) {
             assertAll(this::checkTables, this::checkSnapshot, this::checkCompensation, this::checkDeletedRow,
-                    this::checkTruncate, this::checkRemoteStep, this::checkDuplicates, this::checkNewProcess, this::checkObjects);
+                    this::checkTruncate, this::checkRemoteStep, this::checkDuplicates, this::checkNewProcess,
+                    this::checkRowCounts, this::checkObjects);
         }
         try (Service started = start(database, kind)) { // the first may have used up the warning of a new object
             checkNewTrigger();
@@ -167,6 +168,25 @@ class WrittenTablesTest {
         assertEquals(List.of(), rollBack(both, () -> run("update shelf s, purse p set s.n = s.n + 1, p.n = p.n + 1")));
         assertTrue(rollBack(both, () -> run(take)).toString().contains("does not write the table purse"));
         assertEquals(List.of(), rollBack(both, () -> run(take)));
+    }
+
+    /** Each case has the step, its compensation and the warning. Those come once, so they are last. */
+    private void checkRowCounts() {
+        admin.execute("create table seat (id int primary key, n int)");
+        String first = "update seat set n = n + 1 where id = 1";
+        String all = "update seat set n = n - 1";
+        String added = "delete from seat where id > 2";
+        for (List<String> each : List.of(List.of(first + ";" + first.replace("id = 1", "id = 2"), all, ""),
+                List.of(first, first + ";" + first, ""), List.of("insert into seat values (3, 0), (4, 0)", added, ""),
+                List.of("insert into seat (id) values (3), (4), (5), (6), (7), (8), (9)", added, ""),
+                List.of(first, "delete from seat where id = 1;insert into seat values (1, 0)", ""),
+                List.of(first, all, "updates more rows of seat"),
+                List.of(first, "delete from seat where id = 1", "deletes more rows of seat"))) {
+            admin.batchUpdate("delete from seat", "insert into seat values (1, 0), (2, 0)");
+            List<String> warnings = rollBack(() -> run(each.get(0).split(";")), () -> run(each.get(1).split(";")));
+            assertEquals(each.get(2).isEmpty() ? List.of() : List.of(true),
+                    warnings.stream().map(warning -> warning.contains(each.get(2))).toList(), each + ": " + warnings);
+        }
     }
 
     /** The callback finds nothing in memory. */

@@ -4,6 +4,7 @@ import assent.client.AssentException;
 import assent.client.OutcomeUnknownException;
 import assent.client.internal.Hmac;
 import assent.jta.internal.Doubt;
+import assent.jta.internal.RowCounts;
 import com.fasterxml.jackson.databind.JsonNode;
 import jakarta.transaction.Synchronization;
 import java.nio.charset.StandardCharsets;
@@ -43,11 +44,11 @@ public final class StepTransactions {
      * @param missedRows whether an update or deletion has matched no row
      * @param missedUpdates the tables in which an update has matched no row, and no insert has followed
      * @param hasOnlyRead whether it has run queries, but neither a write nor an evident call of a function
-     * @param tables for the name of each written table, whether it has modified rows there and inserted none
+     * @param tables by the name of each written table
      * @param statements those that may have written
      */
     public record Changes(long written, long modified, boolean missedRows, long missedUpdates, boolean hasOnlyRead,
-            Map<String, Boolean> tables, Set<String> statements) {
+            Map<String, RowCounts> tables, Set<String> statements) {
         public static final long ALL = (1L << 61) - 1;
 
         /** The bit of a table without its schema. */

@@ -4,6 +4,7 @@ import assent.client.internal.OwnSql;
 import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.MissedIncrements;
+import assent.jta.internal.RowCounts;
 import assent.jta.internal.StatementWatch;
 import assent.jta.internal.UpdatedTables;
 import java.lang.System.Logger.Level;
@@ -45,6 +46,9 @@ final class TableWatch {
             + "and transactions = 'NO'";
     private static final String FOREIGN_KEY_VIOLATION = "23503";
     private static final int STATEMENTS_MAX = 1000;
+    private static final Pattern DELETION = Pattern.compile("(?i)\\bdelete\\s");
+    /** MariaDB and MySQL count the rows of all its tables together. */
+    private static final Pattern JOINED_UPDATE = Pattern.compile(Jdbc.LEADING + "update\\b[^=]*?(?:,|\\bjoin\\b)");
     private static final Pattern TEMPORARY = Pattern.compile(Jdbc.LEADING + "(?:create|drop)\\s+(?:or\\s+replace\\s+)?temporary");
     /** These two forms only spare a warning: such a write or locking query waits for a row that it would otherwise miss. */
     private static final Pattern PLAIN_INSERT = Pattern.compile(Jdbc.LEADING + "insert\\b(?!.*\\b(?:select|ignore)\\b)");
@@ -92,8 +96,8 @@ final class TableWatch {
     private final Set<String> changedTables = new HashSet<>();
     /** The tables of its simple locking queries. Any other lock counts as {@link UnseenWrites#ANY}. */
     private final Set<String> lockedTables = new HashSet<>();
-    /** In a step: for each table that it has written, whether it has inserted no row. */
-    private final Map<String, Boolean> writtenTables = new HashMap<>();
+    /** In a step: the tables that it has written. */
+    private final Map<String, RowCounts> writtenTables = new HashMap<>();
     /** The checksums of the tables that steps of other services have written since it may have taken a snapshot. */
     private final Set<String> staleTables = new HashSet<>();
     private StepTransactions.Changes changes = new StepTransactions.Changes(0, 0, false, 0, false, Map.of(), Set.of());
@@ -216,7 +220,8 @@ final class TableWatch {
             return;
         }
         if (transaction.completion.step() != null && (changes || Jdbc.startsWithWrite(sql))) {
-            noteChange(Jdbc.TARGET.matcher(String.valueOf(sql)), changes);
+            boolean isJoin = JOINED_UPDATE.matcher(String.valueOf(sql)).lookingAt();
+            noteChange(Jdbc.TARGET.matcher(String.valueOf(sql)), changes, isJoin ? null : result);
         } else if (transaction.completion.step() == null) {
             increments.noteResult(sql, result);
         }
@@ -316,19 +321,21 @@ final class TableWatch {
         return isQuery || Jdbc.startsWithWrite(sql) && !isPlainInsert(sql) && !SIMPLE_CHANGE.matcher(sql).matches();
     }
 
-    private void noteChange(Matcher target, boolean foundRows) {
+    private void noteChange(Matcher target, boolean foundRows, Object result) {
         boolean named = target.lookingAt();
         long table = named ? StepTransactions.Changes.hashTable(target.group(2)) : StepTransactions.Changes.ALL;
         long bit = foundRows ? table : 0;
         boolean missed = !foundRows && named && target.group(1) == null;
+        boolean deletes = named && DELETION.matcher(target.group()).find();
         if (named && foundRows) {
-            writtenTables.merge(target.group(2).toLowerCase(Locale.ROOT), target.group(1) == null, Boolean::logicalAnd);
+            writtenTables.merge(target.group(2).toLowerCase(Locale.ROOT),
+                    RowCounts.countRows(target.group(1) != null, deletes, result), RowCounts::addCounts);
         }
         changes = new StepTransactions.Changes(changes.written() | bit,
                 changes.modified() | (named && target.group(1) == null ? bit : 0),
                 changes.missedRows() || missed,
                 named && target.group(1) != null ? changes.missedUpdates() & ~table // the second half of an upsert
-                        : changes.missedUpdates() | (missed && !target.group().matches("(?is).*\\bdelete\\s.*") ? table : 0),
+                        : changes.missedUpdates() | (missed && !deletes ? table : 0),
                 false, writtenTables, writeStatements);
     }
 

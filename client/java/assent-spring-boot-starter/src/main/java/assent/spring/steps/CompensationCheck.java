@@ -11,6 +11,7 @@ import java.util.OptionalInt;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Function;
 import java.util.stream.IntStream;
+import java.util.stream.LongStream;
 import org.springframework.jdbc.core.JdbcTemplate;
 
 /**
@@ -19,7 +20,10 @@ import org.springframework.jdbc.core.JdbcTemplate;
  */
 final class CompensationCheck {
     private static final int CALLS_MAX = 1000;
-    /** The token has a field for each table: its checksum, and a bit that says that rows were modified and none inserted. */
+    /**
+     * The token has a field for each table: its checksum, and a bit that says that rows were modified and none inserted. If its
+     * lowest field is empty, it has one for each written row instead.
+     */
     private static final int FIELDS = 6;
     private static final int FIELD_BITS = 10;
     private static final long HAS_FIELDS = 1L << FIELDS * FIELD_BITS;
@@ -43,8 +47,9 @@ final class CompensationCheck {
                 innerTables.merge(outer.name, changes.written(), (left, right) -> left | right);
             }
         }
-        long token = step.method.cancel.takesResult() ? changes.hasOnlyRead() ? HAS_ONLY_READ : 0
-                : changes.written() != Changes.ALL ? encodeTables(changes) : 0;
+        boolean takesResult = step.method.cancel.takesResult();
+        long token = changes.written() == Changes.ALL ? takesResult && changes.hasOnlyRead() ? HAS_ONLY_READ : 0
+                : !takesResult || hasFewRows(changes) ? encodeTables(changes) : 0;
         if (token != 0 && admitCall(step, token)) {
             changes.tables().keySet()
                     .forEach(table -> tableNames.put(List.of(step.method.name, Changes.computeChecksum(table)), table));
@@ -56,10 +61,24 @@ final class CompensationCheck {
         return calls.merge(List.of(step.method.name, kind), 1, (count, one) -> Math.min(count, CALLS_MAX) + one) <= CALLS_MAX;
     }
 
+    private static boolean hasFewRows(Changes changes) {
+        return !changes.tables().isEmpty() && changes.tables().values().stream()
+                .mapToLong(rows -> rows.isExact() ? rows.countWritten() : FIELDS).sum() < FIELDS;
+    }
+
     private static long encodeTables(Changes changes) {
-        return changes.tables().size() > FIELDS ? IS_KNOWN | changes.written() : HAS_FIELDS | changes.tables().entrySet().stream()
-                .mapToLong(table -> Changes.computeChecksum(table.getKey()) << 1 | (table.getValue() ? 1 : 0)).sorted()
-                .reduce(0, (fields, field) -> fields << FIELD_BITS | field);
+        if (changes.tables().size() > FIELDS) {
+            return IS_KNOWN | changes.written();
+        }
+        boolean byRow = hasFewRows(changes);
+        return HAS_FIELDS | changes.tables().entrySet().stream()
+                .flatMapToLong(table -> LongStream.range(0, byRow ? table.getValue().countWritten() : 1)
+                        .map(row -> Changes.computeChecksum(table.getKey()) << 1 | (row < table.getValue().inserted() ? 0 : 1)))
+                .sorted().reduce(0, (fields, field) -> fields << FIELD_BITS | field) << (byRow ? FIELD_BITS : 0);
+    }
+
+    private static long countFields(long token, int field) {
+        return listFields(token).filter(each -> each == field).count();
     }
 
     private static IntStream listFields(long token) {
@@ -67,8 +86,9 @@ final class CompensationCheck {
                 .map(index -> (int) (token >> FIELD_BITS * index) & (1 << FIELD_BITS) - 1).filter(field -> field != 0);
     }
 
-    private static long convertToBits(long token) {
-        return token / HAS_FIELDS != 1 ? token
+    /** A result may tell the compensation of any table. */
+    private static long convertToBits(BoundStep step, long token) {
+        return token / HAS_FIELDS != 1 ? token : step.method.cancel.takesResult() ? 0
                 : listFields(token).mapToLong(field -> Changes.findBit(field >> 1)).reduce(IS_KNOWN, (bits, bit) -> bits | bit);
     }
 
@@ -80,13 +100,16 @@ final class CompensationCheck {
                 "select token from assent_branch where xid = ? and branch = ? for update", Long.class, call.xid(), call.branch())
                 .stream().findFirst().orElse(0L)); // the connection's character set may lack a character of the xid
         token = doubt.compensates() || token == HAS_ONLY_READ ? token : 0;
-        doubt.setExpectsChange(convertToBits(token) > IS_KNOWN);
+        doubt.setExpectsChange(convertToBits(step, token) > IS_KNOWN);
         return token;
     }
 
     /** Call it after the last statement of a callback whose step has committed. */
     void checkCallback(BoundStep step, Call call, long stored, Changes changes, Doubts.Call doubt) {
-        long token = convertToBits(stored);
+        long token = convertToBits(step, stored);
+        if (stored % (1 << FIELD_BITS) == 0) {
+            compareRows(stored, changes, doubt);
+        }
         if (changes.written() == 0 && changes.missedRows()) {
             doubt.setExpectsChange(false); // one warning is enough
             doubt.warn("its " + call.op() + " has matched no row, but counts as done. Throw or return false to have it repeated");
@@ -112,9 +135,24 @@ final class CompensationCheck {
         }
     }
 
+    /** A compensation may update one row several times, and replace the rows that it deletes. */
+    private static void compareRows(long token, Changes changes, Doubts.Call doubt) {
+        changes.tables().forEach((table, rows) -> {
+            long inserted = countFields(token, Changes.computeChecksum(table) << 1);
+            long written = inserted + countFields(token, Changes.computeChecksum(table) << 1 | 1);
+            boolean deletesMore = rows.deleted() > inserted && rows.inserted() == 0;
+            if (written > 0 && rows.isExact() && (deletesMore || rows.largestUpdate() > written)) {
+                doubt.logOnce("its compensation " + (deletesMore ? "deletes" : "updates") + " more rows of " + table + " than "
+                        + "the step has " + (deletesMore ? "inserted" : "written") + ", so it may undo the work of another "
+                        + "transaction. Let the step return the keys of its own rows, and whether it has created them");
+            }
+        });
+    }
+
     /** Inserted rows may be meant to stay, as those of an audit log are. A trigger may undo the others. */
     private void checkOmissions(BoundStep step, long token, Changes changes, Doubts.Call doubt) {
-        OptionalInt omitted = listFields(token).filter(field -> (field & 1) != 0).map(field -> field >> 1)
+        OptionalInt omitted = listFields(token).filter(field -> (field & 1) != 0 && countFields(token, field - 1) == 0)
+                .map(field -> field >> 1)
                 .filter(checksum -> !changes.mayHaveWritten(word -> Changes.computeChecksum(word) == checksum)).findFirst();
         if (omitted.isPresent() && !hasTrigger(step, changes.written())) {
             String name = tableNames.get(List.<Object>of(step.method.name, omitted.getAsInt()));
