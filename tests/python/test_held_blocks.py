@@ -242,6 +242,31 @@ def test_the_listeners_of_a_session_follow_the_real_end(participant, status, fir
     assert participant.call(plan) == status and events[:3] == ["response", first, "end"]
 
 
+@pytest.mark.parametrize("statuses, audits, mails", [([200], False, 1), ([409], False, 0), ([200, 200], False, 1),
+                                                     ([409], True, 1)])
+def test_the_commit_of_a_dependency_announces_no_discarded_work(postgresql, statuses, audits, mails):
+    def open_session():
+        with orm.Session(engine) as session:
+            yield session
+            if audits:
+                session.add(Account(id=secrets.token_hex(8), balance=0))
+            session.commit()
+
+    engine, app, sent = sqlalchemy.create_engine(postgresql.url, poolclass=sqlalchemy.NullPool), fastapi.FastAPI(), []
+
+    @app.post("/")
+    def handle(request: assent.fastapi.Incoming, session=fastapi.Depends(open_session)):
+        with UNSIGNED.enter(session, request):
+            session.add(Account(id=secrets.token_hex(8), balance=0))
+            sqlalchemy.event.listen(session, "after_commit", sent.append, once=True)
+            return fastapi.Response(status_code=status)
+
+    headers = make_request("action", secrets.token_hex(8)).headers
+    for status in statuses:
+        assert fastapi.testclient.TestClient(app).post("/", headers=headers).status_code == status
+    assert len(sent) == mails
+
+
 @pytest.mark.parametrize("fails", [False, True])
 def test_the_listeners_of_a_session_over_several_databases_keep_their_order(assent_client, bank, fails):
     engine, events = sqlalchemy.create_engine(bank.servers[0].url), []

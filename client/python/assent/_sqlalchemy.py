@@ -31,6 +31,7 @@ from ._sqlalchemy_internals import (
     has_after_commit,
     intercept_connect,
     mute_after_commit,
+    mute_empty_commit,
     prepare_commit,
 )
 from ._sqlalchemy_rollbacks import has_pending_changes
@@ -319,6 +320,7 @@ class SessionLocal(ConnectionLocal):
                 with wrap_hook_errors():
                     call_after_commit(session)
             else:
+                mute_empty_commit(session)
                 session.dispatch.after_rollback(session)
         finally:
             hooks.call_ends()
@@ -359,6 +361,8 @@ class SessionLocal(ConnectionLocal):
             if is_committed:
                 with wrap_hook_errors() if self.runs_hooks else mute_after_commit(self._session):
                     await self._call(self._session.commit)
+                if not self.runs_hooks:
+                    mute_empty_commit(self._session)
         finally:
             if self._session.get_transaction() is self._transaction:  # the outcome is unknown, or a hook has failed
                 await self._call(self._transaction.close)

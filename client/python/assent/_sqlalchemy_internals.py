@@ -210,6 +210,20 @@ def mute_after_commit(session: Session) -> Iterator[None]:
         dispatch.after_commit = listeners
 
 
+def mute_empty_commit(session: Session) -> None:
+    """If its next commit has no work, that of a dependency for example, it must not announce the discarded work."""
+    dispatch: Any = session.dispatch
+    listeners = get_after_commit(session)
+
+    def note_commit(session: Any) -> None:
+        session.dispatch.after_commit = listeners
+        if session.get_transaction()._connections:
+            listeners(session)
+
+    if listeners:
+        dispatch.after_commit = MutedListeners(listeners, note_commit)
+
+
 class DeferredHooks:
     """For a session whose commits precede the real one.  In `defer()`, they call no listener of the application
     for `after_commit`, nor for the `after_transaction_end` that follows, which may discard the work of the first.
