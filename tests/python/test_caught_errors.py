@@ -2,6 +2,7 @@
 import asyncio
 import concurrent.futures
 import contextlib
+import gc
 
 import django.db
 import pytest
@@ -71,6 +72,15 @@ def test_sql_that_names_no_database_of_a_global_session(assent_client, bank):
             one = session.scalar(sqlalchemy.text("select 1"), bind_arguments={"mapper": Account})
             session.execute(sqlalchemy.text("select 2"))
     assert one == 1
+
+
+def test_a_global_session_whose_database_is_down(assent_client, caplog, tmp_path):
+    engine = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/absent/bank")
+    gc.collect()
+    with expect_report("", "never entered", caplog):
+        with pytest.raises(sqlalchemy.exc.OperationalError):
+            assent.sqlalchemy.begin(assent_client.transaction(), {Account: ("postgresql", engine)}).__enter__()
+        gc.collect()
 
 
 def test_a_session_that_is_used_after_its_block(assent_client, bank):

@@ -45,11 +45,13 @@ class TryHeaders(dict[str, str]):
 
 
 class SingleUse(Generic[T]):
+    is_forgotten = True  # unless it is entered
+
     def __init__(self, manager: contextlib.AbstractAsyncContextManager[T]) -> None:
         self._manager, self._is_used = manager, False
 
     def __del__(self) -> None:
-        if not self._is_used and not sys.is_finalizing():
+        if self.is_forgotten and not self._is_used and not sys.is_finalizing():
             warn_once(UNUSED)
 
     def __call__(self, function: Callable[..., Any]) -> Any:
@@ -70,6 +72,13 @@ class SingleUse(Generic[T]):
             if not dataclasses.is_dataclass(exception[1]):
                 raise
             return False
+
+
+def note_use(manager: object) -> None:
+    """The library will enter it, unless an error comes first."""
+    for one in manager, getattr(manager, "_manager", None):  # that of a BlockingContext
+        if isinstance(one, SingleUse):
+            one.is_forgotten = False
 
 
 def make_context(method: Callable[P, AsyncIterator[T]]) -> Callable[P, contextlib.AbstractAsyncContextManager[T]]:

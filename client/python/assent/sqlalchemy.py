@@ -12,6 +12,7 @@ from . import AsyncTransaction, Transaction
 from ._errors import OutcomeUnknown, wrap_hook_errors
 from ._savepoints import has_changes
 from ._scope import REMEDY, Block, log, warn_once
+from ._single_use import note_use
 from ._sqlalchemy_internals import (
     JOINED,
     Connect,
@@ -159,6 +160,7 @@ def begin(
     `commit()` and `rollback()` act on savepoints, and its `after_commit` listeners run once the transaction has
     committed.
     """
+    note_use(transaction)
     hooks = DeferredHooks()
     try:
         with contextlib.ExitStack() as stack:
@@ -190,6 +192,7 @@ async def begin_async(
     """`begin()` for asyncio."""
     from sqlalchemy.ext.asyncio import AsyncSession
 
+    note_use(transaction)
     hooks = DeferredHooks()
     try:
         async with contextlib.AsyncExitStack() as stack:
