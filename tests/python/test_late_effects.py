@@ -428,3 +428,18 @@ def test_a_later_request_names_the_hooks_that_a_killed_process_has_lost(client, 
                 send()
             service.server.run("update assent_branch set token = token - 86400 where xid = 'assent-hooks'")
     assert not service.server.run("select 1 from assent_branch where xid = 'assent-hooks'")
+
+
+def test_only_lost_hooks_are_named_without_the_privilege_delete(postgresql, caplog):
+    with contextlib.closing(postgresql.connect()) as connection:
+        connection.autocommit = True
+        connection.execute("create temporary table owed (like assent_branch including all)")
+        connection.execute("grant select, update on owed to pg_monitor")
+        for xid in "lost", "first", "second":
+            pending = assent._hook_threads.PendingHooks("owed", xid, -9)
+            connection.execute("insert into owed values ('assent-hooks', %s, 2, 0)", [pending._branch])
+            connection.execute("set role pg_monitor")
+            if xid != "lost":
+                pending.finish(connection.cursor())
+            connection.execute("reset role")
+    assert [record.args for record in caplog.records if "the hooks of" in record.msg] == [("lost",)]

@@ -151,10 +151,12 @@ class DjangoLocal(Local):
                     log.exception("an on_commit() hook of a joined request has failed")
                     if not is_robust:
                         break
-            with contextlib.suppress(Exception), outside(independent=True):  # the account may lack DELETE
+            try:
                 if is_recorded:
-                    with connections[self.handle.alias].cursor() as cursor:
+                    with outside(independent=True), connections[self.handle.alias].cursor() as cursor:
                         pending.finish(cursor)
+            except Exception as error:
+                warn_once(f"{type(error).__name__} prevents the record that hooks have run, so they will count as lost")
             connections.close_all()
 
         return run_hooks if hooks else None

@@ -24,8 +24,8 @@ WAITING = (
     "their callers commit: use the outbox for work that must not be lost"
 )
 LOST = (
-    "the hooks of %r have not finished although that joined request has committed, probably because its process was "
-    "killed: make up for their work, and use the outbox for work that must not be lost"
+    "the hooks of %r have not finished, or could not record that, although that joined request has committed.  Its "
+    "process was probably killed: check whether their work is missing, and use the outbox for such work"
 )
 
 
@@ -41,14 +41,20 @@ class PendingHooks:
 
     def finish(self, cursor: Any) -> None:
         """Remove the row, and report those that are overdue.  Each statement of `cursor` commits by itself."""
-        delete = f"delete from {self._table} where xid = %s and branch = %s"
-        cursor.execute(delete, [NAME, self._branch])
+        self._remove_row(cursor, self._branch)
         cursor.execute(
             f"select branch from {self._table} where xid = %s and token < %s limit 100", [NAME, int(time.time())]
         )
         for (branch,) in cursor.fetchall():
             log.error(LOST, branch.partition(" ")[2])
-            cursor.execute(delete, [NAME, branch])
+            self._remove_row(cursor, branch)
+
+    def _remove_row(self, cursor: Any, branch: str) -> None:
+        condition = "where xid = %s and branch = %s"
+        try:
+            cursor.execute(f"delete from {self._table} {condition}", [NAME, branch])
+        except Exception:  # the guard does not need the privilege DELETE
+            cursor.execute(f"update {self._table} set xid = %s {condition}", [f"{NAME}-done", NAME, branch])
 
 
 def start_hooks(run_hooks: Callable[[], None], xid: str) -> None:
