@@ -201,6 +201,23 @@ def test_a_view_does_not_hide_an_old_snapshot(client, bank, caplog):
         server.run("drop view balances")
 
 
+@pytest.mark.parametrize("level", ["read committed", "repeatable read", "serializable"])
+def test_the_snapshot_that_a_join_takes_at_postgresql(client, bank, caplog, level):
+    def credit(connection):
+        execute(connection, bank.sql(1))
+
+    server, connection, read = bank.servers[0], bank.connections[0], "select balance from account"
+    execute(connection, f"set default_transaction_isolation = '{level}'")
+    connection.commit()
+    step = assent.Steps(lambda: server.connect(), url="http://127.0.0.1:9", key="k" * 32).saga_step(compensate=credit)(credit)
+    for work, sql, is_stale in (step, "select 1", False), (step, read, True), (lambda: tx.lock(bank.account), read, True):
+        with stacks.expect_report("logged" * (is_stale and level != "read committed"), "snapshot at its join", caplog):
+            with client.transaction(strict="all") as tx:
+                tx.join(server.name, connection)
+                work()
+                execute(connection, sql)
+
+
 def test_a_branch_cannot_commit_alone(client, bank):
     with client.transaction(wait=90) as tx:
         bank.transfer(tx)

@@ -256,7 +256,9 @@ class JoinedRequest:
             self.headers[OUTSIDE_HEADER] = format_header(write)
 
     async def roll_back(self, cause: BaseException) -> None:
-        if self.tx is not None and (reason := self.tx._scope.failure or self.tx._scope.explanation):
+        if (tx := self.tx) is not None and (
+            reason := tx._scope.failure or tx._scope.explanation or tx._describe_loss()
+        ):
             self._explain(reason)
         try:
             await self._stack.__aexit__(type(cause), cause, cause.__traceback__)

@@ -66,10 +66,6 @@ Mode = Literal["XA", "AT", "TCC"]
 
 UNDEFINED_OBJECT = "42704"
 READ_ONLY = "25006", 1792
-EARLY_READ = (
-    "lock() follows a read at {}, whose snapshot hides what the lock's previous holder commits: take the lock first, "
-    "or read with SELECT FOR UPDATE"
-)
 # The leader commits the branches that the application has not reported within this time after the decision.
 FINISH_MS = 500
 # How long after its deadline a joined request's hooks wait for the outcome.
@@ -460,13 +456,16 @@ class BaseTransaction:
                 await self._undo(cancellation, 0)
             raise
 
+    def _describe_loss(self) -> str:
+        losses = "; ".join(f"at {resource}, {local.loss}" for _, resource, local in self._members if local.loss)
+        return losses and f"{losses}: only the entire transaction can be repeated"
+
     def _explain_failure(self, cause: BaseException) -> None:
         for message in self._scope.failure_warnings:
             warn_once(message)
-        for _, resource, local in self._members:
+        if loss := self._describe_loss():
             with contextlib.suppress(AttributeError):  # the exception is frozen
-                if local.loss:
-                    cause.add_note(f"at {resource}, {local.loss}: only the entire transaction can be repeated")
+                cause.add_note(loss)
         if isinstance(cause, Error):
             if cause.code == "TXN_DECIDED" and self._get_remaining_ms() == 1 and "timeout" not in cause.message:
                 cause.message += ", and its timeout has passed"
@@ -652,9 +651,9 @@ class AsyncTransaction(BaseTransaction):
     async def lock(self, resource: str, *, shared: bool = False, wait: float = 0) -> int:
         """Hold a lock until the transaction ends, and return its fencing token.  FROZEN after `wait` seconds."""
         self._check_open()
-        for _, name, local in self._members:
-            if local.usage is not None and local.usage.has_old_snapshot():
-                warn_once(EARLY_READ.format(name))
+        for member in self._members:
+            if member.local.usage is not None:
+                member.local.usage.note_lock()
         mode, poll = "shared" if shared else "exclusive", Poll(math.inf)
         lock = await post_undecided(
             self._transport, "freeze", xid=self.xid, resource=resource, mode=mode, wait_ms=int(1000 * wait)

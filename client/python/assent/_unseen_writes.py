@@ -89,6 +89,9 @@ DEFERRED_WRITES = """
     from pg_catalog.pg_trigger join pg_catalog.pg_class c on c.oid = tgrelid join pg_catalog.pg_proc p on p.oid = tgfoid
     where tginitdeferred and not tgisinternal and left(tgname, 6) <> 'assent' and prosrc ~* ?
 """
+LOCKS_EACH_READ = (
+    "show variables where variable_name in ('tx_isolation', 'transaction_isolation') and value = 'SERIALIZABLE'"
+)
 READS_MAX = 100
 WORDS_MAX = 5000
 CATALOG_SECONDS = 60
@@ -106,6 +109,14 @@ UNSEEN = (
 STALE = (
     "a step has changed the table {} after the branch at {} had begun to read, and the branch may use the old rows: "
     "call the step first, or read them again with a lock"
+)
+EARLY_READ = (
+    "lock() follows a read at {}, whose snapshot hides what the lock's previous holder commits: take the lock first, "
+    "or read with SELECT FOR UPDATE"
+)
+EARLY_SNAPSHOT = (
+    "the branch at {} has taken its snapshot at its join, so it reads old rows or fails to update them after {}: join "
+    "afterwards, do that work in a step, or use READ COMMITTED"
 )
 RELEASED = (
     "a step locks a row of {}, which its caller or a later step then changes without a lock.  A step's locks end when "
@@ -372,6 +383,8 @@ class Tables:
         assert local.markers is not None
         local.usage = usage = TableUsage(self, (*resource, local.name_database()), local.has_snapshot())
         local.markers.observe = usage.observe
+        if local.database.HAS_SETTINGS and resource:
+            local.markers.preceding.append(functools.partial(usage.check_snapshot, local.database))
         if local.has_framework:  # which reports the numbers of rows
             local.markers.preceding.append(functools.partial(usage.inspect_keys, local))
         self._usages.append(usage)
@@ -412,6 +425,7 @@ class TableUsage:
         self._tables, self._has_snapshot = tables, has_snapshot
         self._reads: collections.deque[str] = collections.deque(maxlen=READS_MAX)  # without a lock
         self._stale: dict[str, bool] = {}  # the tables that a step has changed, with whether they were read before
+        self._outdated: dict[str, str] = {}  # by table, or ANY: what has followed the join and may have changed it
         self._expected: tuple[str, int] | None = None  # the running statement's table, and its harmless number of rows
 
     def _has_read(self, table: str) -> bool:
@@ -438,10 +452,25 @@ class TableUsage:
         others = ((view, self._get_views().get(view, {ANY})) for view in self._list_views_of(tables))
         return any(ANY not in shown and find_unseen(shown) == {view} for view, shown in others if view not in tables)
 
-    def has_old_snapshot(self) -> bool:
-        return self._has_snapshot and bool(self._reads) and self._tables.policy != "allow"
+    def note_lock(self) -> None:
+        """The transaction takes a lock of the cluster."""
+        self._outdated[ANY] = "lock()"
+        if self._has_snapshot and self._reads and self._tables.policy != "allow":
+            warn_once(EARLY_READ.format(self.names[0]))
+
+    async def check_snapshot(self, database: Database, sql: str) -> None:
+        """Before a statement.  Above READ COMMITTED, PostgreSQL takes the snapshot for a statement of the join."""
+        if not self._outdated or self._tables.policy == "allow" or "assent_" in sql:
+            return
+        text = INSERT.sub(" ", strip_values(sql).lower())
+        names = self._resolve_views(WORD.findall(text)) if DATA_STATEMENT.search(text) else set()
+        if found := self._outdated.keys() & (names | {ANY} if {"select", "from"} <= names else names):
+            cause, self._outdated = self._outdated[max(found)], {}
+            if not (await database.fetch("show transaction_isolation"))[0][0].startswith("read "):
+                warn_once(EARLY_SNAPSHOT.format(self.names[0], cause) + DECLARATION)
 
     def note_commit(self, written: set[str]) -> None:
+        self._outdated |= {table: f"a step that has changed {table}" for table in written}
         for table in written if self._reads else ():
             self._stale[table] = self._has_read(table)
 
@@ -459,7 +488,9 @@ class TableUsage:
                 self._is_contended[table] = await database.execute(PREPARED_WRITES, table) is not None
             else:  # the server does not name the tables, and MySQL demands a privilege
                 with contextlib.suppress(database.connection.DatabaseError):
-                    self._is_contended[table] = await database.execute("xa recover") is not None
+                    self._is_contended[table] = bool(
+                        await database.execute("xa recover") and not await database.execute(LOCKS_EACH_READ)
+                    )
 
     def _find_keyed_row(self, text: str) -> tuple[str, set[str], int] | None:
         """The changed table, the compared columns, and the number of rows that is harmless if those are a key.
