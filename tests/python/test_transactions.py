@@ -218,6 +218,21 @@ def test_the_snapshot_that_a_join_takes_at_postgresql(client, bank, caplog, leve
                 execute(connection, sql)
 
 
+@pytest.mark.parametrize("driver", ["asyncpg", "psycopg"])
+@pytest.mark.parametrize("level, report", [("READ COMMITTED", ""), ("REPEATABLE READ", "logged")])
+def test_the_snapshot_of_an_asynchronous_branch(assent_node, bank, caplog, driver, level, report):
+    async def test():
+        url = sqlalchemy.make_url(bank.servers[0].url).set(drivername=f"postgresql+{driver}")
+        engine = stacks.create_async_engine(url, isolation_level=level, poolclass=sqlalchemy.NullPool)
+        async with assent.AsyncClient(assent_node.url) as client, engine.connect() as connection, client.transaction() as tx:
+            await tx.join("postgresql", connection)
+            await tx.lock(bank.account)
+            await connection.execute(sqlalchemy.text("select balance from account"))
+
+    with stacks.expect_report(report, "snapshot at its join", caplog):
+        asyncio.run(test())
+
+
 def test_a_branch_cannot_commit_alone(client, bank):
     with client.transaction(wait=90) as tx:
         bank.transfer(tx)

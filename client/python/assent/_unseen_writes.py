@@ -89,6 +89,7 @@ DEFERRED_WRITES = """
     from pg_catalog.pg_trigger join pg_catalog.pg_class c on c.oid = tgrelid join pg_catalog.pg_proc p on p.oid = tgfoid
     where tginitdeferred and not tgisinternal and left(tgname, 6) <> 'assent' and prosrc ~* ?
 """
+KEEPS_SNAPSHOT = "select 1 as assent_found where pg_catalog.current_setting('transaction_isolation') not like ?"
 LOCKS_EACH_READ = (
     "show variables where variable_name in ('tx_isolation', 'transaction_isolation') and value = 'SERIALIZABLE'"
 )
@@ -466,7 +467,7 @@ class TableUsage:
         names = self._resolve_views(WORD.findall(text)) if DATA_STATEMENT.search(text) else set()
         if found := self._outdated.keys() & (names | {ANY} if {"select", "from"} <= names else names):
             cause, self._outdated = self._outdated[max(found)], {}
-            if not (await database.fetch("show transaction_isolation"))[0][0].startswith("read "):
+            if await database.execute(KEEPS_SNAPSHOT, "read %"):
                 warn_once(EARLY_SNAPSHOT.format(self.names[0], cause) + DECLARATION)
 
     def note_commit(self, written: set[str]) -> None:
