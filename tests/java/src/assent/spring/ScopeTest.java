@@ -5,6 +5,7 @@ import static assent.test.World.POSTGRESQL;
 import static org.junit.jupiter.api.Assertions.assertAll;
 import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -178,14 +179,92 @@ class ScopeTest {
                 .map(way -> DynamicTest.dynamicTest(stack.name + " " + stack.url + " " + way, () -> checkGuard(stack, way))));
     }
 
+    @ParameterizedTest
+    @CsvSource({"0, true, ''", "1, false, ''", "0, false, own"})
+    @ExtendWith(OutputCaptureExtension.class)
+    void aJtaMethodCoversThePoolOfItsGuard(int side, boolean autoCommit, String outside, CapturedOutput output) throws Exception {
+        HikariDataSource pool = createPool(side);
+        pool.setAutoCommit(autoCommit);
+        try (ConfigurableApplicationContext context = describe()
+                .initializers((GenericApplicationContext c) -> c.registerBean("own", DataSource.class, () -> pool))
+                .properties("assent.outside-datasources=" + outside, "logging.level.assent=warn").run()) {
+            Stack stack = new Stack("own", URLS.get(side), context.getBean("own", DataSource.class),
+                    context.getBean(PlatformTransactionManager.class), null);
+            assertEquals(List.of(1L, 0L, 0L), runMethods(stack, Way.JDBC_TEMPLATE, "REQUIRED"));
+            assertFalse(output.getAll().contains("outside its transaction"), output.getAll());
+            checkSeparateMethods(stack, Way.JDBC_TEMPLATE);
+            assertTrue(output.getAll().contains("outside its transaction"), output.getAll());
+            int account = World.openAccount(stack.url);
+            assertThrows(UnexpectedRollbackException.class, () -> run(stack.manager, false, () -> assertThrows(SQLException.class,
+                    () -> Guard.unsigned(stack.source).consume("scope", UUID.randomUUID().toString(), (connection, call) ->
+                            nestMethods(stack, List.of("REQUIRED"), true, () -> World.add(stack.source, account, 1))))));
+            assertEquals(0, World.balance(stack.url, account));
+            assertEquals(0, pool.getHikariPoolMXBean().getActiveConnections());
+        }
+    }
+
+    private static HikariDataSource createPool(int side) {
+        HikariDataSource pool = new HikariDataSource();
+        pool.setJdbcUrl(URLS.get(side) + "?user=assent&password=" + World.PASSWORD);
+        pool.setMaximumPoolSize(3);
+        return pool;
+    }
+
+    private static void checkSeparateMethods(Stack stack, Way way) throws SQLException {
+        for (String methods : List.of("REQUIRES_NEW", "REQUIRED REQUIRES_NEW", "NOT_SUPPORTED REQUIRED",
+                "REQUIRES_NEW REQUIRES_NEW")) {
+            assertEquals(List.of(1L, 0L, 1L), runMethods(stack, way, methods), methods);
+        }
+        for (String methods : List.of("NOT_SUPPORTED", "REQUIRES_NEW NOT_SUPPORTED")) {
+            assertEquals(List.of(1L, 1L, 1L), runMethods(stack, Way.JDBC_TEMPLATE, methods), methods);
+        }
+    }
+
+    /** Returns what the innermost method leaves if all succeed, if it rolls back, and if the effect refuses. */
+    private static List<Long> runMethods(Stack stack, Way way, String propagations) throws SQLException {
+        List<Long> balances = new ArrayList<>();
+        for (String failing : List.of("none", "method", "effect")) {
+            int inner = World.openAccount(stack.url);
+            int outer = World.openAccount(stack.url);
+            Map<String, String> headers = Map.of("Assent-Xid", UUID.randomUUID().toString(), "Assent-Branch", "b",
+                    "Assent-Op", "action", "Assent-Token", "9");
+            Guard.unsigned(stack.source).handle("POST", "/", headers::get, null, (connection, call) -> {
+                World.add(stack.source, outer, 1);
+                nestMethods(stack, List.of(propagations.split(" ")), failing.equals("method"),
+                        () -> stack.credit(way, null, inner));
+                stack.credit(way, null, outer);
+                if (failing.equals("effect")) {
+                    throw new Guard.Refusal("overdrawn");
+                }
+            });
+            assertEquals(failing.equals("effect") ? 0 : 2, World.balance(stack.url, outer), propagations);
+            balances.add(World.balance(stack.url, inner));
+        }
+        return balances;
+    }
+
+    private static void nestMethods(Stack stack, List<String> propagations, boolean fails, Runnable work) {
+        TransactionTemplate template = new TransactionTemplate(stack.manager);
+        template.setPropagationBehaviorName("PROPAGATION_" + propagations.get(0));
+        template.executeWithoutResult(status -> {
+            if (propagations.size() > 1) {
+                nestMethods(stack, propagations.subList(1, propagations.size()), fails, work);
+                return;
+            }
+            work.run();
+            if (fails) {
+                status.flush();
+                status.setRollbackOnly();
+            }
+        });
+    }
+
     /** Spring Boot makes such a unit if the application has a pool of its own beside JTA. */
     @ParameterizedTest
     @CsvSource({"0, false, lazy", "1, true, own"})
     @ExtendWith(OutputCaptureExtension.class)
     void aJtaUnitOnAnotherPoolCommitsWithTheGuardRow(int side, boolean strict, String guarded, CapturedOutput output) {
-        HikariDataSource pool = new HikariDataSource();
-        pool.setJdbcUrl(URLS.get(side) + "?user=assent&password=" + World.PASSWORD);
-        pool.setMaximumPoolSize(3);
+        HikariDataSource pool = createPool(side);
         try (ConfigurableApplicationContext context = describe().initializers((GenericApplicationContext c) -> {
             c.registerBean("own", DataSource.class, () -> pool);
             c.registerBean("lazy", DataSource.class, () -> new LazyConnectionDataSourceProxy(c.getBean("own", DataSource.class)));
@@ -199,9 +278,11 @@ class ScopeTest {
                 assertAll(way.name(), () -> checkGuard(stack, way),
                         () -> inView(stack, true, () -> assertDoesNotThrow(() -> checkGuard(stack, way))));
             }
+            assertEquals(List.of(), output.getAll().lines().filter(
+                    line -> line.matches(".*(AbstractRouting|commits by itself|writes outside|changed no row).*")).toList());
+            assertAll(() -> checkSeparateMethods(stack, Way.JDBC_TEMPLATE),
+                    () -> inView(stack, true, () -> assertDoesNotThrow(() -> checkSeparateMethods(stack, Way.JPA))));
         }
-        assertEquals(List.of(), output.getAll().lines()
-                .filter(line -> line.matches(".*(AbstractRouting|commits by itself|writes outside|changed no row).*")).toList());
     }
 
     /** One branch fails in each way, and is then delivered twice. */

@@ -57,9 +57,11 @@ final class SpringTransaction {
     static <T> T run(DataSource given, LocalTransaction.Work<T> work) throws SQLException {
         HandlerWatch handler = HandlerWatch.CURRENT.get();
         handler.enterGuard();
+        List<Runnable> cleanups = new ArrayList<>();
         try {
-            return runWatched(given, work, handler);
+            return runWatched(given, work, handler, cleanups);
         } finally {
+            cleanups.forEach(Runnable::run);
             handler.leaveGuard();
         }
     }
@@ -70,7 +72,8 @@ final class SpringTransaction {
         return !starters.isEmpty();
     }
 
-    private static <T> T runWatched(DataSource given, LocalTransaction.Work<T> work, HandlerWatch handler) throws SQLException {
+    private static <T> T runWatched(DataSource given, LocalTransaction.Work<T> work, HandlerWatch handler,
+            List<Runnable> cleanups) throws SQLException {
         DataSource source = given instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : given;
         PlatformTransactionManager manager = findManager(source);
         boolean enclosed = TransactionSynchronizationManager.isActualTransactionActive();
@@ -96,11 +99,14 @@ final class SpringTransaction {
         }
         T result;
         List<Runnable> flushes = new ArrayList<>();
-        boolean isJdbc = manager instanceof DataSourceTransactionManager;
+        DataSource ofJdbc = manager instanceof DataSourceTransactionManager jdbc ? jdbc.getDataSource() : null;
         try {
             result = runOnBoundConnection(source, jta, (connection, fenced) -> {
-                if (isJdbc) {
-                    GuardContext.listStarters().forEach(starter -> flushes.add(starter.enlistUnits(source, connection)));
+                if (ofJdbc != null) {
+                    for (HandlerWatch.Factory starter : GuardContext.listStarters()) {
+                        cleanups.add(0, starter.openScope(ofJdbc, source));
+                        flushes.add(starter.enlistUnits(source, connection));
+                    }
                 }
                 return work.run(connection, fenced);
             });

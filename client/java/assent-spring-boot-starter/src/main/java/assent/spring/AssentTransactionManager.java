@@ -83,6 +83,8 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         private TransactionStatus participation;
         /** Null once Spring has begun to end it. */
         private Transaction begun;
+        /** Null unless it has begun within a guard on another pool. */
+        private ForeignScope foreign;
         private Runnable restoreViews = () -> { };
 
         Scope(UserTransaction transaction) {
@@ -183,8 +185,17 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             ending.remove();
         }
         if (transaction instanceof Scope scope) {
+            if (scope.foreign != null) {
+                scope.foreign.close();
+            }
             scope.restoreViews.run();
         }
+    }
+
+    @Override
+    protected void doSetRollbackOnly(DefaultTransactionStatus status) {
+        ForeignScope.noteFailure();
+        super.doSetRollbackOnly(status);
     }
 
     @Override
@@ -249,14 +260,20 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         if (status.hasTransaction() && definition.getIsolationLevel() != TransactionDefinition.ISOLATION_DEFAULT) {
             jta.setJoinedIsolation(definition.getIsolationLevel());
         }
-        boolean hidesViews = definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_NOT_SUPPORTED
-                && ending.get() != null && !ending.get().views.holders().isEmpty();
-        if (hidesViews && !status.isNewSynchronization() && TransactionSynchronizationManager.isActualTransactionActive()) {
-            // In afterCommit(), Spring finds no JTA transaction to suspend, and would not report the end of this scope.
+        boolean suspends = definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_NOT_SUPPORTED;
+        boolean hidesViews = suspends && ending.get() != null && !ending.get().views.holders().isEmpty();
+        if ((hidesViews || suspends && ForeignScope.hasTransaction()) && !status.isNewSynchronization()
+                && TransactionSynchronizationManager.isActualTransactionActive()) {
+            // In afterCommit() or an effect, Spring finds no JTA transaction to suspend, and would not report this scope's end.
             ReflectionUtils.setField(SUSPENDED_RESOURCES, status, suspend(null));
             ReflectionUtils.setField(NEW_SYNCHRONIZATION, status, true);
         }
         super.prepareSynchronization(status, definition);
+        if (status.isNewSynchronization() && suspends) {
+            ForeignScope.openMethod(jta, definition, false);
+        } else if (status.isNewSynchronization() && status.isNewTransaction() && status.getTransaction() instanceof Scope scope) {
+            scope.foreign = ForeignScope.openMethod(jta, definition, true);
+        }
         if (beans != null && status.hasTransaction() && status.isNewSynchronization()) {
             TransactionSynchronizationManager.registerSynchronization(new UnwatchedSources(jta.doubtPolicy(), beans));
         }
@@ -408,6 +425,9 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         }
         try {
             super.doCommit(status);
+            if (status.getTransaction() instanceof Scope scope && scope.foreign != null) {
+                scope.foreign.commit();
+            }
         } catch (UnexpectedRollbackException e) {
             RuntimeException translated = BootClasses.HAS_HIBERNATE && e.getCause() instanceof RollbackException rollback
                     ? ChangedSessions.translateFailure(rollback.getCause()) : null;

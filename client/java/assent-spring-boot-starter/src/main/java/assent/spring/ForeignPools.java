@@ -232,7 +232,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
                 || connection.isWrapperFor(Framework.Tracked.class)) {
             return connection;
         }
-        return ForeignConnection.open(connection, this, name, outside);
+        return ForeignConnection.open(connection, this, name, outside && !ForeignScope.isConnecting());
     }
 
     /** Hibernate deliberately advances a table of ids in a transaction of its own. */

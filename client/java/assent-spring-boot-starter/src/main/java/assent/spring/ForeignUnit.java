@@ -13,6 +13,7 @@ import java.sql.SQLException;
 import java.util.List;
 import java.util.concurrent.Callable;
 import javax.sql.DataSource;
+import org.springframework.jdbc.datasource.ConnectionHandle;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.orm.jpa.EntityManagerFactoryUtils;
 import org.springframework.transaction.support.TransactionSynchronization;
@@ -37,7 +38,18 @@ final class ForeignUnit extends DelegatingDataSource {
 
     @Override
     public Connection getConnection() throws SQLException {
-        return jta.isActive() && jta.getResource(this) instanceof Connection lent ? lent : super.getConnection();
+        if (!(jta.isActive() && jta.getResource(this) instanceof ConnectionHandle lender)) {
+            return super.getConnection();
+        }
+        Connection lent = lender.getConnection();
+        return (Connection) Jdbc.createProxy(Connection.class,
+                (self, method, args) -> method.getName().equals("close") ? null : Jdbc.forward(lent, method, args));
+    }
+
+    /** Within the thread's JTA transaction, the units and their data sources use the connection of {@code source}. */
+    static void lend(List<ForeignUnit> units, DataSource source, ConnectionHandle lender) {
+        units.stream().map(ForeignUnit::getTargetDataSource).distinct().forEach(alias -> DataSourceAlias.bind(alias, source));
+        units.forEach(unit -> unit.jta.putResource(unit, lender));
     }
 
     /** The guard has begun a transaction on the units' pool. Returns what must precede its commit. */
@@ -61,11 +73,8 @@ final class ForeignUnit extends DelegatingDataSource {
             jta.begin();
             return null;
         }));
-        Object lent = Jdbc.createProxy(Connection.class,
-                (self, method, args) -> method.getName().equals("close") ? null : Jdbc.forward(connection, method, args));
-        units.stream().map(ForeignUnit::getTargetDataSource).distinct().forEach(alias -> DataSourceAlias.bind(alias, source));
+        lend(units, source, () -> connection);
         for (ForeignUnit unit : units) {
-            jta.putResource(unit, lent);
             // That of open-in-view may have an earlier change that is only meant for display.
             if (TransactionSynchronizationManager.hasResource(unit.factory) && !ChangedSessions.hasChanges()) {
                 EntityManagerFactoryUtils.getTransactionalEntityManager(unit.factory);

@@ -365,6 +365,12 @@ final class GuardedWork {
         threads.get().connection = connection;
     }
 
+    /** Call it before {@link #findRule}. */
+    boolean isOnGuardConnection() {
+        ThreadState thread = threads.get();
+        return thread.connection != null && thread.open != null && thread.connection == thread.open.connection;
+    }
+
     /** {@code connection} is null if it belongs to a pool of assent. */
     void noteEnd(Object connection, String method) {
         ThreadState thread = threads.get();

@@ -89,8 +89,17 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     }
 
     @Override
+    public Runnable openScope(DataSource managed, DataSource source) {
+        return ForeignScope.openGuard(new ForeignScope.Pool(managed, source, listUnits(source)));
+    }
+
+    private List<ForeignUnit> listUnits(DataSource source) {
+        return foreignUnits.stream().filter(unit -> unit.pool == DataSourceAlias.findPool(source)).toList();
+    }
+
+    @Override
     public Runnable enlistUnits(DataSource source, Connection connection) {
-        List<ForeignUnit> units = foreignUnits.stream().filter(unit -> unit.pool == DataSourceAlias.findPool(source)).toList();
+        List<ForeignUnit> units = listUnits(source);
         return units.isEmpty() || !GuardScope.isOpen() ? () -> { } : ForeignUnit.enlist(units, source, connection);
     }
 
@@ -109,10 +118,11 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
     /** The rule for a statement of this thread, or null. */
     WriteRule findRule() {
+        boolean takesPart = ForeignScope.isParticipating() && guardedWork.isOnGuardConnection();
         WriteRule ofWork = guardedWork.findRule();
         if (OwnSql.find() == OwnSql.GUARD) {
             return null;
-        } else if (GuardScope.isSuspended()) {
+        } else if (GuardScope.isSuspended() && !takesPart) {
             if (HandlerWatch.CURRENT.get() instanceof Handler handler) {
                 handler.isIdle = false;
             }

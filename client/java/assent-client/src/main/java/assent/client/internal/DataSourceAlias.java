@@ -37,7 +37,8 @@ public final class DataSourceAlias implements TransactionSynchronization {
     /** Within the thread's transaction, {@code alias} gets the connection of {@code source}. */
     public static void bind(DataSource alias, DataSource source) {
         Object holder = TransactionSynchronizationManager.getResource(source);
-        if (alias != source && holder != null && TransactionSynchronizationManager.isSynchronizationActive()) {
+        if (holder != null && holder != TransactionSynchronizationManager.getResource(alias)
+                && TransactionSynchronizationManager.isSynchronizationActive()) {
             DataSourceAlias binding = new DataSourceAlias(alias, holder);
             TransactionSynchronizationManager.registerSynchronization(binding);
             binding.swapHolders();

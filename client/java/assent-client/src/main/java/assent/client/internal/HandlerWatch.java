@@ -25,6 +25,11 @@ public interface HandlerWatch {
         default void noteEntry(GuardEntry entry) {
         }
 
+        /** The guard has begun a transaction of the JDBC manager of {@code managed}. Returns what must follow its end. */
+        default Runnable openScope(DataSource managed, DataSource source) {
+            return () -> { };
+        }
+
         /** The guard has begun a transaction of a JDBC manager. Returns the last step before its commit. */
         default Runnable enlistUnits(DataSource source, Connection connection) {
             return () -> { };
