@@ -64,6 +64,7 @@ import org.springframework.jdbc.datasource.AbstractDriverBasedDataSource;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
+import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
@@ -254,13 +255,14 @@ class EscapeTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"false, ''", "false, wrapper", "true, ''", "true, own"})
-    void thePoolBehindAWrapperIsWatched(boolean isBean, String declared) throws Exception {
+    @CsvSource({"false, '', true", "false, wrapper, true", "true, '', true", "true, own, true", "false, '', false"})
+    void thePoolBehindAWrapperIsWatched(boolean isBean, String declared, boolean isLazy) throws Exception {
         try (GenericApplicationContext apart = new GenericApplicationContext()) {
             addHikari(POSTGRESQL, false, true).accept(apart);
             apart.refresh();
             Consumer<GenericApplicationContext> wrap = beans -> beans.registerBean("wrapper", DataSource.class,
-                    () -> new LazyConnectionDataSourceProxy((isBean ? beans : apart).getBean("own", DataSource.class)));
+                    () -> isLazy ? new LazyConnectionDataSourceProxy((isBean ? beans : apart).getBean("own", DataSource.class))
+                            : new TransactionAwareDataSourceProxy(apart.getBean("own", DataSource.class)));
             try (ConfigurableApplicationContext context = start(isBean ? wrap.andThen(addHikari(POSTGRESQL, false, true)) : wrap,
                     "assent.strict=true", "assent.outside-datasources=" + declared)) {
                 Runnable write = () -> World.add(context.getBean("wrapper", DataSource.class), account, 1);
@@ -272,6 +274,13 @@ class EscapeTest {
                 write.run();
                 run(context, () -> new TransactionTemplate(new JdbcTransactionManager( // it may commit a record on purpose
                         context.getBean("wrapper", DataSource.class))).executeWithoutResult(status -> write.run()));
+                if (!isLazy) { // the wrapper still finds a transaction on the pool itself
+                    JdbcTransactionManager ofPool = new JdbcTransactionManager(apart.getBean("own", DataSource.class));
+                    new TransactionTemplate(ofPool).executeWithoutResult(status -> {
+                        write.run();
+                        status.setRollbackOnly();
+                    });
+                }
             }
         }
         assertEquals(declared.isEmpty() ? 2 : 3, World.balance(POSTGRESQL, account));

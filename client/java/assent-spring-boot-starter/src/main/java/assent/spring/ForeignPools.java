@@ -24,18 +24,21 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.aopalliance.intercept.MethodInterceptor;
+import org.springframework.aop.RawTargetAccess;
 import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.aop.support.AopUtils;
+import org.springframework.aop.support.DelegatingIntroductionInterceptor;
 import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.core.InfrastructureProxy;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.datasource.SimpleConnectionHandle;
-import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionSynchronizationUtils;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 
@@ -59,6 +62,12 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     private volatile AssentJta jta;
     /** Null until the application has started. */
     private volatile EscapeLog escapes;
+
+    /** A proxy returns itself instead of its target, unless a {@link RawTargetAccess} declares the method. */
+    public interface PoolIdentity extends InfrastructureProxy, RawTargetAccess {
+        @Override
+        Object getWrappedObject();
+    }
 
     private final class Calls implements WorkerWrites.Calls {
         @Override
@@ -124,23 +133,22 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         if (!(bean instanceof DataSource source)) {
             return bean;
         }
-        DataSource result = properties.outsideDatasources().contains(name) ? source : watchSource(source, name);
+        DataSource result = properties.outsideDatasources().contains(name) ? source : watchSource(source, name, false);
         knownSources.add(result);
         return result;
     }
 
-    /** The target of a transaction-aware wrapper identifies its transactions, and a subclass may choose one for each call. */
+    /** A subclass may choose a target for each call. */
     private void watchTarget(DelegatingDataSource wrapper, String name) {
         Class<?> chooser = ClassUtils.getMethod(wrapper.getClass(), "getTargetDataSource").getDeclaringClass();
-        boolean isFixed = chooser == DelegatingDataSource.class && !(wrapper instanceof TransactionAwareDataSourceProxy);
-        DataSource target = isFixed ? wrapper.getTargetDataSource() : null;
+        DataSource target = chooser == DelegatingDataSource.class ? wrapper.getTargetDataSource() : null;
         if (target != null && !knownSources.contains(target)) {
-            wrapper.setTargetDataSource(watchSource(target, name));
+            wrapper.setTargetDataSource(watchSource(target, name, true));
             knownSources.add(wrapper.getTargetDataSource());
         }
     }
 
-    private DataSource watchSource(DataSource source, String name) {
+    private DataSource watchSource(DataSource source, String name, boolean isTarget) {
         if (Routes.isPool(source)) {
             return source;
         } else if (source instanceof DelegatingDataSource wrapper) {
@@ -148,7 +156,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
             return source;
         }
         try {
-            return (DataSource) createProxy(source, name);
+            return (DataSource) createProxy(source, name, isTarget);
         } catch (RuntimeException | LinkageError e) {
             LOG.log(Level.WARNING, "A write through the DataSource bean ''{0}'' commits by itself, and cannot be noticed "
                     + "within a transaction: {1}. Use a pool of assent, or list the bean in assent.outside-datasources",
@@ -158,7 +166,7 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
     }
 
     /** The proxy has the bean's class. Spring Boot's metrics read the fields of a pool, which starts at its first use. */
-    private Object createProxy(Object bean, String name) {
+    private Object createProxy(Object bean, String name, boolean isTarget) {
         boolean subclass = !Proxy.isProxyClass(bean.getClass());
         boolean copies = subclass && !AopUtils.isAopProxy(bean);
         if (copies && hasFinalMethod(bean)) {
@@ -168,6 +176,10 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         Object[] proxy = new Object[1];
         AtomicBoolean copied = new AtomicBoolean(!copies);
         factory.setProxyTargetClass(subclass);
+        if (isTarget) { // the application may have kept the pool, so both must identify the same transaction
+            PoolIdentity identity = () -> TransactionSynchronizationUtils.unwrapResourceIfNecessary(bean);
+            factory.addAdvice(new DelegatingIntroductionInterceptor(identity));
+        }
         factory.addAdvice((MethodInterceptor) call -> {
             if (jta != null && call.getMethod().getName().equals("getConnection")) {
                 jta.checkCaller();

@@ -10,6 +10,7 @@ import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionSynchronizationUtils;
 
 /** The resource-local JPA transaction on an outbox's data source. This class is loaded only if JPA is present. */
 final class OutboxEntityManagers {
@@ -37,7 +38,9 @@ final class OutboxEntityManagers {
     }
 
     private static boolean leadsTo(Object value, DataSource source) {
-        return (value instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : value) == source;
+        Object target = value instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : value;
+        return target instanceof DataSource && TransactionSynchronizationUtils.unwrapResourceIfNecessary(target)
+                == TransactionSynchronizationUtils.unwrapResourceIfNecessary(source);
     }
 
     /** An entity manager that only accompanies a JDBC transaction has none of its own, and does not lend its connection. */
