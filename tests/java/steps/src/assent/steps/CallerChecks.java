@@ -8,11 +8,15 @@ import static assent.steps.StepsTest.assertRefused;
 import static assent.steps.StepsTest.failInsert;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
+import assent.client.Guard;
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
 import jakarta.persistence.EntityManagerFactory;
 import java.sql.Connection;
 import java.util.List;
+import java.util.UUID;
+import javax.sql.DataSource;
+import org.postgresql.PGConnection;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 
 /** A caller and its step that use the same tables. */
@@ -67,6 +71,7 @@ final class CallerChecks {
                 s.jta.setTransactionIsolation(Connection.TRANSACTION_REPEATABLE_READ);
                 work.run();
             }));
+            checkEarlySnapshot(s);
         } else {
             assertRefused("caught an SQL error", () -> s.run(true, () -> s.stock.runScripted(account,
                     store(() -> assertRefused("missing", () -> s.jdbc().update("delete from missing"))), 0)));
@@ -78,5 +83,27 @@ final class CallerChecks {
         }
         Service.await("the rows match", () -> readBalance(s.database, account) == (isPostgresql ? -1 : 0));
         assertEquals(List.of(), s.jdbc().queryForList("select * from account where id = ?", fresh));
+    }
+
+    /** The caller's first statement follows the step. A guard row or the driver's connection has taken its snapshot before. */
+    private static void checkEarlySnapshot(Service s) {
+        DataSource pool = s.jdbc().getDataSource();
+        for (String use : List.of("connection", "guard", "driver")) {
+            boolean isStale = !use.equals("connection");
+            LateCommitChecks.assertWarns(s, isStale ? "older snapshot" : null, () -> s.run(true, () -> {
+                int account = openAccount(s.database);
+                s.jta.setTransactionIsolation(Connection.TRANSACTION_REPEATABLE_READ);
+                try (Connection connection = pool.getConnection()) {
+                    if (use.equals("guard")) {
+                        Guard.consume(connection, "snapshots", UUID.randomUUID().toString());
+                    } else if (use.equals("driver")) {
+                        connection.unwrap(PGConnection.class);
+                    }
+                }
+                s.stock.runScripted(account, 0, 0);
+                assertEquals(isStale ? 0 : -1,
+                        s.jdbc().queryForObject("select balance from account where id = ?", Integer.class, account), use);
+            }));
+        }
     }
 }

@@ -205,6 +205,11 @@ final class Pool {
             exposed = session.isPostgresql();
         }
 
+        /** PostgreSQL: the fence takes the snapshot, also for a guard row or for one of the driver's objects. */
+        boolean hasFence() {
+            return fence.backend() != 0;
+        }
+
         /** The fence, if this prepared statement is to declare it; otherwise null. */
         Fence findCarriedFence() {
             return session.isPostgresql() && !voting && fence.isCarried() ? fence : null;

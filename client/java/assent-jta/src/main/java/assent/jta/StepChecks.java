@@ -56,8 +56,9 @@ final class StepChecks {
      *
      * @param tables for each table that it has used, whether it has written
      * @param statements how many that transaction had run at this resource before the step
+     * @param hadFence whether its fence had taken a snapshot by then
      */
-    record Use(Resource resource, Map<String, Boolean> tables, long statements, Doubt doubt) {
+    record Use(Resource resource, Map<String, Boolean> tables, long statements, boolean hadFence, Doubt doubt) {
     }
 
     /** {@code name} is in lower case, without a schema. */
@@ -202,7 +203,8 @@ final class StepChecks {
                     .forEach(table -> caller.releasedLocks.add(new Table(resource, table)));
             long earlier = lease == null ? 0 : lease.tables().countStatements();
             if (lease != null || caller.holdsEntities) {
-                caller.stepUses.add(new Use(resource, tables.listTables(wrote), earlier, step.doubt()));
+                caller.stepUses.add(new Use(resource, tables.listTables(wrote), earlier, lease != null && lease.hasFence(),
+                        step.doubt()));
             }
         }
     }
@@ -235,6 +237,10 @@ final class StepChecks {
                     && tables.keepsSnapshot()) {
                 use.doubt.report("it writes to " + name + ", which its caller then reads from an older snapshot. Return what "
                         + "the caller needs, or give the caller the isolation level READ_COMMITTED");
+            } else if (written != null && table.getValue() && use.statements == 0 && use.hadFence && tables.keepsSnapshot()) {
+                jta.doubtPolicy().warn(DoubtfulWork.LOCKS, Refusal.NEVER, "a step writes to " + name + ", which its caller then "
+                        + "reads from an older snapshot, taken for its guard row or for an object of the driver. Return what the "
+                        + "caller needs, or give the caller the isolation level READ_COMMITTED");
             }
         }
     }

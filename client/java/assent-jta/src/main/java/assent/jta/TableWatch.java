@@ -285,7 +285,8 @@ final class TableWatch {
     }
 
     void noteRemoteSteps(Set<String> checksums) {
-        if (session.isPostgresql() ? statements > 0 : hasPlainQuery) {
+        Pool.Lease lease = transaction.completion.findLease(resource);
+        if (session.isPostgresql() ? statements > 0 || lease != null && lease.hasFence() : hasPlainQuery) {
             staleTables.addAll(checksums);
         }
     }
