@@ -199,6 +199,14 @@ class ScopeTest {
                     () -> Guard.unsigned(stack.source).consume("scope", UUID.randomUUID().toString(), (connection, call) ->
                             nestMethods(stack, List.of("REQUIRED"), true, () -> World.add(stack.source, account, 1))))));
             assertEquals(0, World.balance(stack.url, account));
+            if (!autoCommit && outside.isEmpty()) {
+                Guard.unsigned(stack.source).consume("scope", UUID.randomUUID().toString(), (connection, call) -> {
+                    try (Connection second = stack.source.getConnection()) {
+                        stack.credit(Way.CONNECTION, second, account);
+                    }
+                });
+                assertTrue(output.getAll().contains("was never committed"), output.getAll());
+            }
             assertEquals(0, pool.getHikariPoolMXBean().getActiveConnections());
         }
     }

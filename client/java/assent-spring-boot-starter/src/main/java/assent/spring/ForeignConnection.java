@@ -137,8 +137,7 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         if (call.equals("commit") || call.equals("setAutoCommit") && (Boolean) args[0]) {
             pools.noteCommittedWrite(name);
         } else if (call.equals("close")) {
-            pools.fail(new SQLException("a write through the DataSource bean '" + name + "' was never committed, because its "
-                    + "connection has no auto-commit and takes no part in the transaction. Use a pool of assent", "25000"));
+            pools.noteLostWrite(name);
         } else if (!call.equals("rollback") || args != null) {
             return;
         }

@@ -5,6 +5,7 @@ import assent.client.internal.CallThreads;
 import assent.client.internal.DataSourceAlias;
 import assent.client.internal.GuardScope;
 import assent.client.internal.OwnSql;
+import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
 import assent.jta.internal.EscapeLog;
 import assent.jta.internal.Framework;
@@ -319,6 +320,17 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
             LOG.log(Level.WARNING, "A query through the DataSource bean ''{0}'' runs outside the transaction, and may call a "
                     + "function that writes. Set assent.strict=true to refuse such a write, or list the bean in "
                     + "assent.outside-datasources", name);
+        }
+    }
+
+    /** An effect without JTA is not failed, because it may have committed with SQL, or meant to discard the write. */
+    void noteLostWrite(String name) {
+        String reason = "a write through the DataSource bean '" + name + "' was never committed, because its connection has no "
+                + "auto-commit and takes no part in the transaction. Use a pool of assent, or JdbcTemplate in an effect";
+        if (isInJta()) {
+            fail(new SQLException(reason, "25000"));
+        } else {
+            Warnings.SPRING.reportMistake(reason);
         }
     }
 
