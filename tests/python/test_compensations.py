@@ -1,4 +1,5 @@
 """What a later call learns of an earlier one that another process has served."""
+import contextlib
 import dataclasses
 import decimal
 import secrets
@@ -44,6 +45,19 @@ def test_a_guarded_compensation_is_compared_with_its_action(engine, caplog):
                     session.add(Account(id=op + xid, balance=0))
                     if op in hooks:
                         sqlalchemy.event.listen(session, "after_commit", id)
+
+
+@pytest.mark.parametrize("declaration, report", [(contextlib.nullcontext, "logged"), (assent.outside, "")])
+def test_a_write_of_a_hook_that_a_repetition_would_skip(engine, caplog, declaration, report):
+    def book(_):
+        with declaration(), engine.begin() as connection:
+            connection.execute(sqlalchemy.insert(Account).values(id=secrets.token_hex(8), balance=0))
+
+    for enter in (lambda: UNSIGNED.enter(session, make_request("action", secrets.token_hex(8))),
+                  lambda: UNSIGNED.consume(session, {"id": secrets.token_hex(8)}, consumer="ledger")):
+        with expect_report(report, "a crash loses that write", caplog), orm.Session(engine) as session, enter():
+            session.add(Account(id=secrets.token_hex(8), balance=0))
+            sqlalchemy.event.listen(session, "after_commit", book)
 
 
 @pytest.mark.parametrize("between", [int, forget_calls])

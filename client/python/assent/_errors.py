@@ -67,5 +67,9 @@ def wrap_hook_errors() -> Iterator[None]:
         raise RuntimeError(f"the transaction has committed, but one of its hooks failed: {error}") from error
     except Exception as error:
         error.add_note(note := "the transaction has committed, although one of its hooks has failed")
-        logging.getLogger("assent").warning("%s with %s: do not repeat its work", note, type(error).__name__)
+        logging.getLogger("assent").warning(
+            "%s with %s: do not repeat its work, unless it is a step, which is now compensated",
+            note,
+            type(error).__name__,
+        )
         raise

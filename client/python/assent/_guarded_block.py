@@ -29,7 +29,18 @@ from ._savepoints import (
     has_only_counted_writes,
     has_work,
 )
-from ._scope import Block, Scope, Strict, current, enter_scope, get_transaction, log, warn_once, warn_or_refuse
+from ._scope import (
+    Block,
+    HookScope,
+    Scope,
+    Strict,
+    current,
+    enter_scope,
+    get_transaction,
+    log,
+    warn_once,
+    warn_or_refuse,
+)
 from ._step_databases import is_missing_table
 from ._unseen_writes import Tables, check_deferred_triggers, list_views
 
@@ -457,6 +468,8 @@ class GuardedBlock:
     def _watch_hooks(self) -> Iterator[None]:
         """They run only after a commit, so their writes are not those of the handler."""
         outer = current.get()
+        if self.is_committed and self.is_delivered and (outer is None or isinstance(outer, HandlerScope)):
+            outer = HookScope(outer)
         try:
             with enter_scope(Scope(outer) if isinstance(outer, HandlerScope) else outer):
                 yield

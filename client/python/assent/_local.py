@@ -39,7 +39,7 @@ from ._savepoints import (
     record_effect,
     watch_miss,
 )
-from ._scope import Block, current, is_incidental, warn_once
+from ._scope import Block, HookScope, current, is_incidental, warn_once
 from ._sql_text import JOINED_UPDATE, WRITE, calls_routine, has_writing_clause, read_start, reads_catalog
 from ._unseen_writes import TableUsage, check_outside_rows
 
@@ -55,6 +55,7 @@ MISSED = (
     "check the update's number of rows, and let its error pass.  If that is intended, run it in assent.outside()"
 )
 DEADLOCK = "a deadlock or conflict has rolled back the entire branch, with its savepoints"
+NOT_SERIALIZABLE = "a serialization failure recurs, because the branch keeps its snapshot"
 INTERRUPTION = "a cancellation or timeout has interrupted a statement, so the connection is closed with all its work"
 SKIPPED_ROWS = (
     "a compensation or cancel reads with SKIP LOCKED, so it may leave a row that is locked as it is, but counts as "
@@ -101,6 +102,8 @@ def check_other_connection(driver: object, kind: str, name: object, sql: object,
         of_call.record_write(f"the database {name!r}")
     elif has_written and isinstance(scope, Block) and not scope.is_open and (scope.step or scope.tx is None):
         warn_once(LATE_WRITE)
+    elif has_written and is_other and isinstance(scope, HookScope) and not is_incidental():
+        warn_once(scope.MESSAGE)
     elif has_written and is_other:
         check_consumer_write(f"the database {name!r}")
 
@@ -260,6 +263,8 @@ class Local:
             self.loss = DEADLOCK
         elif isinstance(error, asyncio.CancelledError):
             self.loss = INTERRUPTION
+        elif error is not None and read_error_code(error.__cause__ or error) == "40001":
+            self.loss = NOT_SERIALIZABLE
 
     def report_missed_rows(self) -> None:
         for table in self.missed.list_tables():

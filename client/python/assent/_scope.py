@@ -372,6 +372,15 @@ class StepScope(Scope):
         warn_once(self.MESSAGE.format(name))
 
 
+class HookScope(Scope):
+    """Of the hooks that follow the commit of a guarded call or a message."""
+
+    MESSAGE = (
+        "a hook writes after the commit of a guarded block.  A repetition skips the hook, so a crash loses that write: "
+        f"make it in the block itself, {REMEDY}"
+    )
+
+
 class Spawned(Scope):
     """Of a thread, or of work in a thread pool, that a block has started without passing its context."""
 

@@ -119,6 +119,10 @@ EARLY_SNAPSHOT = (
     "the branch at {} has taken its snapshot at its join, so it reads old rows or fails to update them after {}: join "
     "afterwards, do that work in a step, or use READ COMMITTED"
 )
+KEPT_SNAPSHOT = (
+    "the branch at {} keeps its snapshot after a commit() or an inner block, which only ends a savepoint.  A later "
+    "query therefore misses the work of a lock's previous holder: use READ COMMITTED"
+)
 RELEASED = (
     "a step locks a row of {}, which its caller or a later step then changes without a lock.  A step's locks end when "
     "it returns, so concurrent transactions pass its check too: lock, check and write in one step"
@@ -384,7 +388,7 @@ class Tables:
         assert local.markers is not None
         local.usage = usage = TableUsage(self, (*resource, local.name_database()), local.has_snapshot())
         local.markers.observe = usage.observe
-        if local.database.HAS_SETTINGS and resource:
+        if resource:
             local.markers.preceding.append(functools.partial(usage.check_snapshot, local.database))
         if local.has_framework:  # which reports the numbers of rows
             local.markers.preceding.append(functools.partial(usage.inspect_keys, local))
@@ -426,7 +430,9 @@ class TableUsage:
         self._tables, self._has_snapshot = tables, has_snapshot
         self._reads: collections.deque[str] = collections.deque(maxlen=READS_MAX)  # without a lock
         self._stale: dict[str, bool] = {}  # the tables that a step has changed, with whether they were read before
-        self._outdated: dict[str, str] = {}  # by table, or ANY: what has followed the join and may have changed it
+        self._outdated: dict[str, str] = {}  # by table, or ANY: the warning if the branch keeps its snapshot
+        self._is_postgresql = names[-1].startswith("postgresql:")
+        self._has_inner_end = False  # of a savepoint, after it may have taken a snapshot
         self._expected: tuple[str, int] | None = None  # the running statement's table, and its harmless number of rows
 
     def _has_read(self, table: str) -> bool:
@@ -455,23 +461,35 @@ class TableUsage:
 
     def note_lock(self) -> None:
         """The transaction takes a lock of the cluster."""
-        self._outdated[ANY] = "lock()"
-        if self._has_snapshot and self._reads and self._tables.policy != "allow":
+        if self._is_postgresql:
+            self._outdated[ANY] = EARLY_SNAPSHOT.format(self.names[0], "lock()")
+        elif self._has_snapshot and self._reads and self._tables.policy != "allow":
             warn_once(EARLY_READ.format(self.names[0]))
 
     async def check_snapshot(self, database: Database, sql: str) -> None:
         """Before a statement.  Above READ COMMITTED, PostgreSQL takes the snapshot for a statement of the join."""
-        if not self._outdated or self._tables.policy == "allow" or "assent_" in sql:
+        if self._tables.policy == "allow" or "assent_" in sql or "pg_catalog." in sql or find_scope() is None:
+            return
+        verb = read_start(sql, 8)
+        if verb == "release " or (verb == "rollback" and self._is_postgresql):  # a request has its own warning
+            may_have_snapshot = self._is_postgresql or (self._has_snapshot and bool(self._reads))
+            self._has_inner_end = may_have_snapshot and not self._tables._block.is_joined
+        if not self._outdated and not self._has_inner_end:
             return
         text = INSERT.sub(" ", strip_values(sql).lower())
         names = self._resolve_views(WORD.findall(text)) if DATA_STATEMENT.search(text) else set()
-        if found := self._outdated.keys() & (names | {ANY} if {"select", "from"} <= names else names):
-            cause, self._outdated = self._outdated[max(found)], {}
-            if await database.execute(KEEPS_SNAPSHOT, "read %"):
-                warn_once(EARLY_SNAPSHOT.format(self.names[0], cause) + DECLARATION)
+        if (is_lock := LOCK.search(text)) and self._has_inner_end:
+            self._outdated.setdefault(ANY, KEPT_SNAPSHOT.format(self.names[0]))
+        if verb.startswith(("select", "with")) and "from" in names and not is_lock:
+            names.add(ANY)
+        if found := self._outdated.keys() & names:
+            warning, self._outdated, self._has_inner_end = self._outdated[max(found)], {}, False
+            if not self._is_postgresql or await database.execute(KEEPS_SNAPSHOT, "read %"):
+                warn_once(warning + DECLARATION)
 
     def note_commit(self, written: set[str]) -> None:
-        self._outdated |= {table: f"a step that has changed {table}" for table in written}
+        for table in written if self._is_postgresql else ():
+            self._outdated[table] = EARLY_SNAPSHOT.format(self.names[0], f"a step that has changed {table}")
         for table in written if self._reads else ():
             self._stale[table] = self._has_read(table)
 

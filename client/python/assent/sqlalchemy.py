@@ -30,6 +30,10 @@ if TYPE_CHECKING:  # the import needs greenlet
 __all__ = ["begin", "begin_async"]
 
 E = TypeVar("E")
+OVERRULED = (
+    "the get_bind() of a session's class sends a statement to another database than `binds` names: make them agree, "
+    "in Flask-SQLAlchemy with __bind_key__"
+)
 UNBOUND = (
     "the session of a global transaction has no default engine: list the class or table in `binds`, or choose the "
     "database of a text() with bind_arguments={'mapper': Class}"
@@ -77,9 +81,17 @@ def _watch_late_use(session: Session, transaction: SessionTransaction) -> None:
 
 def _replace_engines(session: Session, connections: Iterable[Any]) -> None:
     """A class with its own `get_bind()`, such as that of Flask-SQLAlchemy, may ignore `binds`."""
+    get_bind, joined = session.get_bind, {one.engine: one for one in connections}
+
+    def find_connection(*args: Any, **options: Any) -> Any:
+        found = joined.get(bind := get_bind(*args, **options), bind)
+        with contextlib.suppress(exc.UnboundExecutionError, TypeError):  # it may have parameters of its own
+            if found in joined.values() and Session.get_bind(session, *args, **options).engine is not found.engine:
+                warn_once(OVERRULED)
+        return found
+
     if type(session).get_bind is not Session.get_bind:
-        get_bind, joined = session.get_bind, {one.engine: one for one in connections}
-        vars(session)["get_bind"] = lambda *args, **options: joined.get(bind := get_bind(*args, **options), bind)
+        vars(session)["get_bind"] = find_connection
 
 
 class _Failure:
