@@ -56,6 +56,7 @@ import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
+import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.orm.jpa.EntityManagerHolder;
@@ -209,6 +210,30 @@ class ScopeTest {
             }
             assertEquals(0, pool.getHikariPoolMXBean().getActiveConnections());
         }
+    }
+
+    @Test
+    void aTransactionAwareProxyBehavesLikeItsPool() throws Exception {
+        HikariDataSource pool = createPool(0);
+        pool.setAutoCommit(false);
+        try (pool; ConfigurableApplicationContext context = describe().initializers((GenericApplicationContext c) -> {
+            c.registerBean("aware", DataSource.class, () -> new TransactionAwareDataSourceProxy(pool));
+            c.registerBean(EntityManagerFactory.class, () -> Transfers.createUnit(
+                    factory -> factory.setJtaDataSource(c.getBean("aware", DataSource.class)),
+                    Map.of("hibernate.transaction.jta.platform", new AssentJtaPlatform(c.getBean(AssentJta.class)))));
+        }).run()) {
+            Stack stack = new Stack("aware", POSTGRESQL, context.getBean("aware", DataSource.class),
+                    context.getBean(PlatformTransactionManager.class), context.getBean(EntityManagerFactory.class));
+            int account = World.openAccount(POSTGRESQL, MARIADB);
+            consume(stack, "NOT_SUPPORTED", () -> Stream.of(Way.JDBC_TEMPLATE, Way.TRANSACTIONAL_METHOD, Way.JDBC_TEMPLATE)
+                    .forEach(way -> stack.credit(way, null, account)));
+            assertEquals(List.of(3L, 0L), World.balances(account));
+        }
+    }
+
+    private static void consume(Stack stack, String propagation, Runnable method) throws SQLException {
+        Guard.unsigned(stack.source).consume("scope", UUID.randomUUID().toString(),
+                (connection, call) -> nestMethods(stack, List.of(propagation), false, method));
     }
 
     private static HikariDataSource createPool(int side) {

@@ -84,7 +84,9 @@ class ForeignScope implements TransactionSynchronization {
         ForeignScope scope = takesPart ? new Participation(pool) : new Separate(pool, jta, definition, isTransactional);
         TransactionSynchronizationManager.registerSynchronization(scope);
         DataSourceAlias.bind(pool.alias, pool.source);
-        if (isTransactional && !takesPart) {
+        if (!isTransactional) { // a local manager unbinds the holder of a transaction itself
+            TransactionSynchronizationManager.registerSynchronization(new Suspension(pool.source, scope.holder));
+        } else if (!takesPart) {
             ForeignUnit.lend(pool.units, pool.alias, scope.holder::getConnection);
         }
         return scope;
@@ -135,6 +137,19 @@ class ForeignScope implements TransactionSynchronization {
                     holder.setRollbackOnly();
                 }
             }
+        }
+    }
+
+    /** It runs last: a transaction-aware proxy releases its connection at a suspension, and closes one that is not bound. */
+    private record Suspension(DataSource source, ConnectionHolder holder) implements TransactionSynchronization {
+        @Override
+        public void suspend() {
+            TransactionSynchronizationManager.unbindResource(source);
+        }
+
+        @Override
+        public void resume() {
+            TransactionSynchronizationManager.bindResource(source, holder);
         }
     }
 
@@ -200,21 +215,6 @@ class ForeignScope implements TransactionSynchronization {
                 hadAutoCommit = taken.getAutoCommit();
                 taken.setAutoCommit(!isTransactional);
                 isLocal = true;
-            }
-        }
-
-        /** A local manager unbinds the holder of a transaction itself. */
-        @Override
-        public void suspend() {
-            if (!isTransactional) {
-                TransactionSynchronizationManager.unbindResource(pool.source);
-            }
-        }
-
-        @Override
-        public void resume() {
-            if (!isTransactional) {
-                TransactionSynchronizationManager.bindResource(pool.source, holder);
             }
         }
 
