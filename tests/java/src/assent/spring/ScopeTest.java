@@ -227,6 +227,10 @@ class ScopeTest {
             int account = World.openAccount(POSTGRESQL, MARIADB);
             consume(stack, "NOT_SUPPORTED", () -> Stream.of(Way.JDBC_TEMPLATE, Way.TRANSACTIONAL_METHOD, Way.JDBC_TEMPLATE)
                     .forEach(way -> stack.credit(way, null, account)));
+            assertTrue(assertThrows(UnexpectedRollbackException.class, () -> run(stack.manager, false, () -> {
+                World.add(context.getBean("bank-b", DataSource.class), account, 1);
+                stack.credit(Way.JPA, null, account);
+            })).getMessage().contains("was never committed"));
             assertEquals(List.of(3L, 0L), World.balances(account));
         }
     }

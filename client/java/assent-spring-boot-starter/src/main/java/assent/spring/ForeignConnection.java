@@ -179,9 +179,11 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
 
     @Override
     public void noteWrite() throws SQLException {
-        hasUncommittedWrite = !target.getAutoCommit();
-        if (!hasUncommittedWrite) {
+        if (target.getAutoCommit()) {
             pools.noteCommittedWrite(name);
+        } else if (!hasUncommittedWrite) {
+            hasUncommittedWrite = true;
+            pools.checkIfReleased(target, () -> hasUncommittedWrite, () -> noteEnd("close", null));
         }
     }
 

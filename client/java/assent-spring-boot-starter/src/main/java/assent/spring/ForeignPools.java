@@ -12,6 +12,7 @@ import assent.jta.internal.Framework;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.WorkerWrites;
 import assent.jta.internal.WriteRule;
+import jakarta.transaction.Synchronization;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
@@ -22,6 +23,7 @@ import java.util.Set;
 import java.util.WeakHashMap;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.aopalliance.intercept.MethodInterceptor;
@@ -35,6 +37,7 @@ import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.core.InfrastructureProxy;
 import org.springframework.jdbc.datasource.ConnectionHolder;
+import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.datasource.SimpleConnectionHandle;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
@@ -209,8 +212,37 @@ final class ForeignPools implements BeanPostProcessor, SmartInitializingSingleto
         return TransactionSynchronizationManager.getResourceMap().entrySet().stream().anyMatch(bound ->
                 bound.getKey() instanceof DelegatingDataSource wrapper && mayLeadTo(wrapper, DataSourceAlias.findPool(pool))
                         && bound.getValue() instanceof ConnectionHolder holder && holder.getConnectionHandle() != null
-                        && (!(holder.getConnectionHandle() instanceof SimpleConnectionHandle) // that of JPA's manager
-                                || (Boolean) new DirectFieldAccessor(holder).getPropertyValue("transactionActive")));
+                        && hasManager(holder));
+    }
+
+    private static boolean hasManager(ConnectionHolder holder) {
+        return !(holder.getConnectionHandle() instanceof SimpleConnectionHandle) // that of JPA's manager
+                || (Boolean) new DirectFieldAccessor(holder).getPropertyValue("transactionActive");
+    }
+
+    /**
+     * Runs the check before the JTA transaction commits, if Spring then keeps the connection only to close it afterwards. It does
+     * so if JPA's flush has taken it from a transaction-aware proxy. The application could still commit any other one.
+     */
+    void checkIfReleased(Connection target, BooleanSupplier isNeeded, Runnable check) {
+        if (!isInJta()) {
+            return;
+        }
+        jta.registerInterposedSynchronization(new Synchronization() {
+            @Override
+            public void beforeCompletion() {
+                if (isNeeded.getAsBoolean() && TransactionSynchronizationManager.getResourceMap().values().stream().anyMatch(
+                        bound -> bound instanceof ConnectionHolder holder && !holder.isOpen() && !hasManager(holder)
+                                && ForeignConnection.findTarget(DataSourceUtils.getTargetConnection(holder.getConnection()))
+                                        == target)) {
+                    check.run();
+                }
+            }
+
+            @Override
+            public void afterCompletion(int status) {
+            }
+        });
     }
 
     private static boolean mayLeadTo(DelegatingDataSource wrapper, Object pool) {
