@@ -240,6 +240,33 @@ class ScopeTest {
                 (connection, call) -> nestMethods(stack, List.of(propagation), false, method));
     }
 
+    @ParameterizedTest
+    @CsvSource({"true, listener", "false, listener", "false, NOT_SUPPORTED"})
+    @ExtendWith(OutputCaptureExtension.class)
+    void aLostWriteOfAnEffectCausesAWarning(boolean hasJta, String place, CapturedOutput output) throws Exception {
+        HikariDataSource pool = createPool(0);
+        pool.setAutoCommit(false);
+        String name = place + hasJta; // a process warns once for each bean
+        try (ConfigurableApplicationContext context = (hasJta ? describe() : new SpringApplicationBuilder(StarterTest.Bare.class))
+                .initializers((GenericApplicationContext c) -> c.registerBean(name, DataSource.class, () -> pool))
+                .properties("assent.nodes=" + World.NODES, "logging.level.assent=warn").run()) {
+            DataSource source = context.getBean(name, DataSource.class);
+            Stack stack = new Stack(name, POSTGRESQL, source,
+                    hasJta ? context.getBean(PlatformTransactionManager.class) : new JdbcTransactionManager(source), null);
+            int account = World.openAccount(POSTGRESQL);
+            Runnable write = () -> World.add(source, account, 1);
+            assertEquals(List.of(1L, 0L, 1L), runMethods(stack, Way.JDBC_TEMPLATE, "REQUIRES_NEW"));
+            assertFalse(output.getAll().contains("was never committed"), output.getAll());
+            if (place.equals("listener")) {
+                consume(stack, "SUPPORTS", () -> runInPhase("afterCompletion", null, write));
+            } else {
+                consume(stack, place, write);
+            }
+            assertTrue(output.getAll().contains("was never committed"), output.getAll());
+            assertEquals(0, World.balance(POSTGRESQL, account));
+        }
+    }
+
     private static HikariDataSource createPool(int side) {
         HikariDataSource pool = new HikariDataSource();
         pool.setJdbcUrl(URLS.get(side) + "?user=assent&password=" + World.PASSWORD);

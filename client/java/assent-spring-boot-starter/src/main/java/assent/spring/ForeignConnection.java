@@ -1,5 +1,7 @@
 package assent.spring;
 
+import assent.client.internal.OwnSql;
+import assent.client.internal.Warnings;
 import assent.jta.internal.Framework;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.LatestReads;
@@ -36,6 +38,9 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
     /** The pool would close these statements itself, without a check. */
     private final Set<StatementWatch> streams = new HashSet<>();
     private boolean hasUncommittedWrite;
+    /** An uncommitted write of an effect or its listeners, on a connection that a manager is expected to commit. */
+    private boolean hasEffectWrite;
+    private boolean isOfGuard;
     private boolean hasFailed;
 
     private ForeignConnection(Connection target, ForeignPools pools, String name, boolean outside) {
@@ -79,6 +84,9 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         }
         if (call.equals("prepareStatement")) {
             args[0] = LatestReads.addLock(target, (String) args[0]);
+        }
+        if (hasEffectWrite) {
+            checkEffectWrite(call, args);
         }
         if (call.equals("commit") && hasFailed && !outside && TransactionSynchronizationManager.isSynchronizationActive()) {
             LocalScope.find().checkCommit(target);
@@ -133,6 +141,21 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         }
     }
 
+    /** It precedes the call, because the application sees the failure of a commit or rollback. */
+    private void checkEffectWrite(String call, Object[] args) {
+        if (call.equals("close")) {
+            Warnings.SPRING.reportMistake("a write of an effect or its listener through the DataSource bean '" + name + "' was "
+                    + "never committed, because its connection has no auto-commit. After the commit or with NOT_SUPPORTED, write "
+                    + "in a method with REQUIRES_NEW");
+        }
+        hasEffectWrite = switch (call) {
+            case "close", "commit" -> false;
+            case "rollback" -> args != null;
+            case "setAutoCommit" -> !(Boolean) args[0];
+            default -> true;
+        };
+    }
+
     private void noteEnd(String call, Object[] args) {
         if (call.equals("commit") || call.equals("setAutoCommit") && (Boolean) args[0]) {
             pools.noteCommittedWrite(name);
@@ -155,7 +178,13 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         Execution checked = () -> watch.execute(outside && pools.isInScope() ? this : null, pools.workerWrites(), null, method,
                 sql, () -> Jdbc.forward(statement, method, args));
         try {
-            return scope == null ? checked.run() : scope.runOwnStatement(statement, target, sql, checked);
+            Object result = scope == null ? checked.run() : scope.runOwnStatement(statement, target, sql, checked);
+            isOfGuard |= scope != null && OwnSql.find() == OwnSql.GUARD;
+            if (!hasEffectWrite && !hasUncommittedWrite
+                    && (isOfGuard || pools.unguardedWrites().guardedWork().findWork() != null)) {
+                hasEffectWrite = Jdbc.startsWithWrite(sql) && Jdbc.seemsToWrite(sql, result) && !target.getAutoCommit();
+            }
+            return result;
         } catch (SQLException e) {
             hasFailed = true;
             throw e;
