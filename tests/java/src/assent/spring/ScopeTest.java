@@ -263,6 +263,15 @@ class ScopeTest {
                 consume(stack, place, write);
             }
             assertTrue(output.getAll().contains("was never committed"), output.getAll());
+            for (boolean writes : List.of(false, true)) {
+                consume(stack, "REQUIRES_NEW", () -> {
+                    if (writes) {
+                        write.run();
+                    }
+                    assertThrows(DataAccessException.class, () -> new JdbcTemplate(source).execute("select 1 / 0"));
+                });
+                assertEquals(writes, output.getAll().contains("caught an SQL error"), output.getAll());
+            }
             assertEquals(0, World.balance(POSTGRESQL, account));
         }
     }

@@ -147,6 +147,9 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
             Warnings.SPRING.reportMistake("a write of an effect or its listener through the DataSource bean '" + name + "' was "
                     + "never committed, because its connection has no auto-commit. After the commit or with NOT_SUPPORTED, write "
                     + "in a method with REQUIRES_NEW");
+        } else if (call.equals("commit") && hasFailed && !isOfGuard && TransactionSynchronizationManager.isSynchronizationActive()
+                && LocalScope.find().hasUnreportedLoss(target)) {
+            pools.unguardedWrites().warnOfCaughtError(name);
         }
         hasEffectWrite = switch (call) {
             case "close", "commit" -> false;

@@ -170,6 +170,11 @@ final class LocalScope implements TransactionSynchronization {
         }
     }
 
+    /** Whether an error has undone the writes of a transaction that has neither guard rows nor a message. */
+    boolean hasUnreportedLoss(Connection connection) {
+        return lastCheck == null && connection == writer && (hasLostWrites && !hasRolledBack || isAborted(writer));
+    }
+
     /** Call it before the commit, which succeeds although an error has ended the transaction. */
     void checkErrors(DoubtPolicy doubts, String work) {
         hasUncheckedError = false;

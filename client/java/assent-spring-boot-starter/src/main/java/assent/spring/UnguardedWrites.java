@@ -112,6 +112,12 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                 + pool + "' with another transaction manager. That write stays after a failure, and a retry repeats it");
     }
 
+    void warnOfCaughtError(String pool) {
+        doubts.warn(DoubtfulWork.CAUGHT_ERRORS, Refusal.NEVER, "a separate transaction of an effect, as with REQUIRES_NEW, has "
+                + "caught an SQL error that has rolled back its earlier writes to '" + pool + "', but its commit reports "
+                + "success. Let that exception pass");
+    }
+
     boolean watchesThread() {
         return HandlerWatch.CURRENT.get() != HandlerWatch.NONE || GuardScope.isSuspended() || guardedWork.watchesThread();
     }
