@@ -47,6 +47,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.beans.factory.BeanCreationException;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.boot.test.system.CapturedOutput;
 import org.springframework.boot.test.system.OutputCaptureExtension;
@@ -274,6 +275,16 @@ class ScopeTest {
             }
             assertEquals(0, World.balance(POSTGRESQL, account));
         }
+    }
+
+    @ParameterizedTest
+    @CsvSource({"entityManagerFactory, false, true", "entityManagerFactory, true, false", "other, false, false"})
+    @ExtendWith(OutputCaptureExtension.class)
+    void aFailedStartNamesTheMissingPrimary(String missing, boolean hasPrimary, boolean isNamed, CapturedOutput output) {
+        assertThrows(BeanCreationException.class, () -> describe().properties("assent.datasources.bank-a.primary=" + hasPrimary,
+                "logging.level.org.springframework.boot.diagnostics=error").initializers(
+                        (GenericApplicationContext c) -> c.registerBean("user", Object.class, () -> c.getBean(missing))).run());
+        assertEquals(isNamed, output.getAll().contains("Add @Primary"), output.getAll());
     }
 
     private static HikariDataSource createPool(int side) {
