@@ -320,7 +320,8 @@ final class SpringTransaction {
 
     private static <T> T runOnBoundConnection(DataSource source, boolean jta, LocalTransaction.Work<T> work)
             throws SQLException {
-        Connection connection = DataSourceUtils.doGetConnection(source);
+        Connection connection = jta ? DataSourceUtils.doGetConnection(source) // without auto-commit, Hibernate connects only now
+                : OwnSql.GUARD.run(() -> DataSourceUtils.doGetConnection(source));
         try {
             if (!jta) {
                 OwnSql.GUARD.run(connection::getMetaData); // a lazy proxy's later connection would seem to be a second one
