@@ -365,6 +365,16 @@ class Shop {
             runScript(undoScript);
         }
 
+        @SagaStep(compensate = "undoByResult")
+        public int delegateByResult(int script, int undoScript) {
+            runScript(script);
+            return undoScript;
+        }
+
+        void undoByResult(int script, int undoScript, int result) {
+            runScript(result);
+        }
+
         @SagaStep(compensate = "undoScripted")
         public void runScripted(int account, int script, int undoScript) {
             add(account, -1, Way.JDBC);

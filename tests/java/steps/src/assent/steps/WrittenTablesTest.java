@@ -168,6 +168,9 @@ class WrittenTablesTest {
         assertEquals(List.of(), rollBack(both, () -> run("update shelf s, purse p set s.n = s.n + 1, p.n = p.n + 1")));
         assertTrue(rollBack(both, () -> run(take)).toString().contains("does not write the table purse"));
         assertEquals(List.of(), rollBack(both, () -> run(take)));
+        assertEquals(List.of(), rollBack(s.stock::delegateByResult, () -> run(take), both));
+        assertEquals(List.of(), rollBack(s.stock::delegateByResult, both, both));
+        assertTrue(rollBack(s.stock::delegateByResult, both, () -> run(take)).toString().contains("not write the table purse"));
     }
 
     /** Each case has the step, its compensation and the warning. Those come once, so they are last. */
@@ -231,8 +234,12 @@ class WrittenTablesTest {
     }
 
     private List<String> rollBack(Code step, Code undo) {
+        return rollBack(s.stock::delegate, step, undo);
+    }
+
+    private List<String> rollBack(IntBinaryOperator method, Code step, Code undo) {
         return collectWarnings("assent.spring", "This may be",
-                () -> Service.awaitEnd(s.run(false, () -> s.stock.delegate(store(step), store(undo)))));
+                () -> Service.awaitEnd(s.run(false, () -> method.applyAsInt(store(step), store(undo)))));
     }
 
     private void checkDeletedRow() {

@@ -49,7 +49,7 @@ final class CompensationCheck {
         }
         boolean takesResult = step.method.cancel.takesResult();
         long token = changes.written() == Changes.ALL ? takesResult && changes.hasOnlyRead() ? HAS_ONLY_READ : 0
-                : !takesResult || hasFewRows(changes) ? encodeTables(changes) : 0;
+                : takesResult && (changes.tables().isEmpty() || changes.tables().size() > FIELDS) ? 0 : encodeTables(changes);
         if (token != 0 && admitCall(step, token)) {
             changes.tables().keySet()
                     .forEach(table -> tableNames.put(List.of(step.method.name, Changes.computeChecksum(table)), table));
@@ -61,16 +61,12 @@ final class CompensationCheck {
         return calls.merge(List.of(step.method.name, kind), 1, (count, one) -> Math.min(count, CALLS_MAX) + one) <= CALLS_MAX;
     }
 
-    private static boolean hasFewRows(Changes changes) {
-        return !changes.tables().isEmpty() && changes.tables().values().stream()
-                .mapToLong(rows -> rows.isExact() ? rows.countWritten() : FIELDS).sum() < FIELDS;
-    }
-
     private static long encodeTables(Changes changes) {
         if (changes.tables().size() > FIELDS) {
             return IS_KNOWN | changes.written();
         }
-        boolean byRow = hasFewRows(changes);
+        boolean byRow = changes.tables().values().stream()
+                .mapToLong(rows -> rows.isExact() ? rows.countWritten() : FIELDS).sum() < FIELDS;
         return HAS_FIELDS | changes.tables().entrySet().stream()
                 .flatMapToLong(table -> LongStream.range(0, byRow ? table.getValue().countWritten() : 1)
                         .map(row -> Changes.computeChecksum(table.getKey()) << 1 | (row < table.getValue().inserted() ? 0 : 1)))
@@ -86,7 +82,7 @@ final class CompensationCheck {
                 .map(index -> (int) (token >> FIELD_BITS * index) & (1 << FIELD_BITS) - 1).filter(field -> field != 0);
     }
 
-    /** A result may tell the compensation of any table. */
+    /** A result may tell the compensation of any further table. */
     private static long convertToBits(BoundStep step, long token) {
         return token / HAS_FIELDS != 1 ? token : step.method.cancel.takesResult() ? 0
                 : listFields(token).mapToLong(field -> Changes.findBit(field >> 1)).reduce(IS_KNOWN, (bits, bit) -> bits | bit);
@@ -129,8 +125,8 @@ final class CompensationCheck {
                 doubt.warnUnlessRefused(DoubtfulWork.EMPTY_ACTIONS,
                         "an UPDATE of its " + call.op() + " has matched no row, but that counts as done. Throw or "
                         + "return false to have it repeated");
-            } else if (token > IS_KNOWN && (changes.written() & token) != 0) { // otherwise it undoes the step in another way
-                checkOmissions(step, stored, changes, doubt);
+            } else if (listFields(stored).anyMatch(field -> (changes.written() & Changes.findBit(field >> 1)) != 0)) {
+                checkOmissions(step, stored, changes, doubt); // without a table in common, it undoes the step in another way
             }
         }
     }
