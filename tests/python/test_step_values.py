@@ -73,6 +73,8 @@ def test_a_member_that_acts_as_its_value_can_stand_for_it(member, kind):
 def test_the_refusal_of_a_key_names_the_remedy(key):
     with pytest.raises(_values.Mismatch, match="type of its keys"):
         _values.store([{key: 1}], [list[dict]])
+    with pytest.raises(_values.Mismatch, match=r"types \('duty'\)"):
+        _values.store({"id": 1, "duty": Decimal(2)}, [dict])
 
 
 def test_a_dictionary_with_lookups_of_its_own_causes_a_warning(caplog):

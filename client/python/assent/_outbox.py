@@ -29,7 +29,7 @@ from ._local import enlisted
 from ._missed_rows import MissedRows, forget_message, get_outside_transaction
 from ._mysql import MySql
 from ._outbox_message import Message, create_message
-from ._outbox_prepared import Prepared, Preparer, requeue_all, submit_all
+from ._outbox_prepared import UNVERIFIED, Prepared, Preparer, requeue_all, submit_all
 from ._outbox_table import Denied, Sender, Table, build_parent_columns, read_table, stamp_rows
 from ._postgresql import PostgreSql
 from ._scope import current, get_transaction, install_framework_hooks, log, warn_once
@@ -296,7 +296,7 @@ class BaseOutbox:
             self._table = None  # it may have been dropped
             code = getattr(cause := getattr(error, "orig", None) or error.__cause__, "sqlstate", None)
             if (code or getattr(cause, "pgcode", None)) in ("42P01", "3F000"):  # PostgreSQL lacks the table
-                raise Error("INVALID", f"cannot verify that the connection is to {self._resource}: {error}") from error
+                raise Error("INVALID", UNVERIFIED.format(self._resource, error)) from error
             raise
 
     async def _send_row(self, sender: Sender, pending: Pending, message: Message, parent: Call | None) -> str | None:
@@ -316,7 +316,7 @@ class BaseOutbox:
             if has_rows:
                 raise Error("CONFLICT", f"the outbox table of {self._resource} has changed during the transaction")
             if time.monotonic() >= self._fallback_until:
-                self._warn_of_preparing("a transaction cannot see its table, which may be newer than its snapshot")
+                self._warn_of_preparing("a transaction cannot see its table, as from an old snapshot or another database")
             return None
         pending.tables[self] = table
         get_outside_transaction(sender.database.connection).has_drawn_position = isinstance(sender.database, PostgreSql)

@@ -20,6 +20,7 @@ from ._scope import log
 from ._transport import Transport, quote
 
 ER_NEWER_THAN_SNAPSHOT = 1412
+UNVERIFIED = "cannot verify that the connection is to {}, so it may lead to another database: {}"
 OLD_SECONDS = 10.0  # for which a cluster counts as below feature level 22 after a refusal
 
 
@@ -76,7 +77,7 @@ class Preparer:
             identity, found = await self._read_identity(sender, set_up)
         except Exception as error:
             self._set_up = None
-            raise Error("INVALID", f"cannot verify that the connection is to {self._resource}: {error}") from error
+            raise Error("INVALID", UNVERIFIED.format(self._resource, error)) from error
         return {"resource": self._resource, "database_identity": identity, "database_location": found}
 
     async def _prepare(self, sender: Sender, fields: Mapping[str, Any]) -> tuple[str, Mapping[str, Any]]:

@@ -373,5 +373,8 @@ def store(value: Any, kinds: collections.abc.Iterable[Any]) -> Any:
                 names = [one for one in fields if not is_same(getattr(value, one, None), getattr(loaded, one, None))]
                 change += f" ({', '.join(names)})" if names else ""
                 remedy = "check its defaults, validators, excluded and private fields, and the zones of its times"
+            elif type(value) is dict is type(loaded):
+                names = [repr(one) for one in value if one not in loaded or not is_same(value[one], loaded[one])]
+                change += f" ({', '.join(names[:5])})" if names else ""
             raise Mismatch(f"this {given} would come back {change}: {remedy}")
     return data
