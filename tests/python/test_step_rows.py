@@ -73,6 +73,46 @@ def test_a_callback_loses_no_update_and_a_step_reports_one(shop, client, caplog,
     assert runs == [10, -10] + [-10] * (rival != "none")
 
 
+@for_kinds([kind for kind in KINDS if "sqlite" not in kind and "driver" not in kind])
+def test_a_callback_that_overwrites_a_number_with_sql(shop, client, caplog):
+    async def undo(handle, form):
+        if shop.is_django:
+            rows = DjangoAccount.objects.using("steps").filter(id=shop.account)
+            read = (rows.select_for_update() if form == "lock" else rows).values_list("balance", flat=True).get()
+            rows = rows.filter(balance=read) if form == "compare" else rows
+            rows.update(balance=models.F("balance") + 1 if form == "add" else read + 1)
+        else:
+            query = sqlalchemy.select(Account.balance).filter_by(id=shop.account)
+            read = await resolve(handle.scalar(query.with_for_update() if form == "lock" else query))
+            update = sqlalchemy.update(Account).filter_by(id=shop.account, **{"balance": read} if form == "compare" else {})
+            await resolve(handle.execute(update.values(balance=Account.balance + 1 if form == "add" else read + 1)))
+
+    for count, form in enumerate(["lock", "compare", "add", "overwrite"], 1):
+        shop.inside["undo"] = lambda handle, form=form: (resolve if shop.is_async else finish)(undo(handle, form))
+        with stacks.expect_report("logged" * (form == "overwrite"), "reads account.balance without a lock", caplog):
+            with pytest.raises(KeyError), client.transaction() as tx:
+                shop.send((shop.saga, 0))
+                raise KeyError
+            shop.check(tx, "ROLLED_BACK", 100 + count)
+
+
+@for_kinds(["wsgi-psycopg-postgresql"])
+@pytest.mark.parametrize("earlier", ["nothing", "step", "own save"])
+def test_a_step_that_saves_an_object_of_its_caller(shop, client, caplog, earlier):
+    shop.send()  # which starts the middleware
+    with stacks.expect_report("logged" * (earlier == "step"), "a step overwrites a row of account", caplog):
+        with client.transaction():
+            row = DjangoAccount.objects.using("steps").get(id=shop.account)
+            if earlier == "step":
+                shop.saga(10, account=shop.account)
+            elif earlier == "own save":
+                with assent.outside():
+                    row.balance += 1
+                    row.save()
+            shop.inside["saga"] = lambda _: row.save()
+            shop.saga(0, account=shop.account)
+
+
 @for_kinds(["fastapi-psycopg-postgresql", "wsgi-psycopg-postgresql"])
 def test_a_step_reports_the_loss_of_an_update_that_has_not_committed_yet(shop, client, caplog):
     def change(handle):

@@ -21,7 +21,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from ._call import Call, make_scoped_key
 from ._call_notes import compute_checksum
-from ._overwrites import RowKey
+from ._overwrites import EarlyLoads
 from ._scope import Block, current, is_incidental, warn_once
 
 T = TypeVar("T")
@@ -108,9 +108,7 @@ consumers: set[CodeType] = set()  # the functions that have entered `consume()`,
 # The last `consume()` has not returned: a write is that of its hooks, or records its failure.
 is_unfinished = contextvars.ContextVar("assent_is_unfinished", default=False)
 # What Django has loaded since this thread's last `consume()` or write; see `Overwrites.loaded_earlier`.
-early_loads: contextvars.ContextVar[dict[tuple[object, RowKey], dict[str, object]] | None] = contextvars.ContextVar(
-    "assent_early_loads", default=None
-)
+early_loads = contextvars.ContextVar[EarlyLoads | None]("assent_early_loads", default=None)
 
 
 def find_code(value: Any) -> CodeType | None:

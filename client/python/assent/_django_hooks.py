@@ -242,12 +242,13 @@ def is_of_orm() -> bool:
 
 
 def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **options: Any) -> Any:
-    wrapper, sql, scope = cursor.db, next(iter(args), ""), find_scope()
+    wrapper, scope = cursor.db, find_scope()
+    sql, values, *_ = *args, "", ""
     try:
         result = send_statement(execute, cursor, *args, **options)
     except DatabaseError:
         check_other_connection(wrapper.connection, wrapper.vendor, wrapper.settings_dict["NAME"], sql, None)
-        follow_failure(wrapper, wrapper.connection, sql, args[1:2])
+        follow_failure(wrapper, wrapper.connection, sql, values)
         raise
     is_write = has_written(cursor.cursor, sql)
     check_other_connection(wrapper.connection, wrapper.vendor, wrapper.settings_dict["NAME"], sql, is_write)
@@ -255,7 +256,7 @@ def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **option
     if scope is not None:
         rows = cursor.cursor.rowcount if getattr(execute, "__name__", "") == "_execute" else -1
         follow_statement(
-            wrapper, wrapper.connection, lambda: describe_alias(wrapper), sql, args[1:2], is_write, rows, is_of_orm
+            wrapper, wrapper.connection, lambda: describe_alias(wrapper), sql, values, is_write, rows, is_of_orm
         )
     if is_write:
         if wrapper in blocks and scope is not None:

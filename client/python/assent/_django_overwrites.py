@@ -16,8 +16,8 @@ from ._call_sites import early_loads
 from ._handler_scope import HandlerScope
 from ._local import enlisted, find_overwrites, find_replaced
 from ._methods import replace_method
-from ._overwrites import ROWS_MAX, RowKey, is_comparable
-from ._scope import Block, current, warn_once
+from ._overwrites import ROWS_MAX, EarlyLoads, RowKey, is_comparable
+from ._scope import Block, Scope, current, warn_once
 
 REUSED = (
     "a block changes and saves a {} that still has its changes of a block that has rolled back: load it in the block"
@@ -36,6 +36,14 @@ def copy_values(model: Any, names: Sequence[str], values: Sequence[object]) -> t
     return (model._meta.db_table, repr(loaded.get(model._meta.pk.attname))), loaded
 
 
+def find_early_loads(scope: Scope, alias: str) -> EarlyLoads | None:
+    """Those that precede a guarded block or a step."""
+    if isinstance(scope, HandlerScope):
+        return scope.loaded
+    tx = scope.block and scope.block.tx
+    return None if tx is None or id(connections[alias].connection) in enlisted else tx._loaded
+
+
 @functools.wraps(load_instance)
 def from_db(model: Any, db: str | None, field_names: Sequence[str], values: Sequence[object], **options: Any) -> Any:
     if (scope := current.get()) is not None and db in connections:
@@ -43,9 +51,9 @@ def from_db(model: Any, db: str | None, field_names: Sequence[str], values: Sequ
             if len(overwrites.loaded) < ROWS_MAX:
                 key, loaded = copy_values(model, field_names, values)
                 overwrites.loaded[key] = loaded
-        elif isinstance(scope, HandlerScope) and len(scope.loaded) < ROWS_MAX:
+        elif (earlier := find_early_loads(scope, db)) is not None and len(earlier) < ROWS_MAX:
             key, loaded = copy_values(model, field_names, values)
-            scope.loaded[db, key] = loaded
+            earlier[db, key] = loaded
     if (loads := early_loads.get()) is not None and scope is None:
         if len(loads) >= ROWS_MAX:
             loads.clear()
@@ -65,12 +73,13 @@ def check_reuse(instance: Any, is_early: bool) -> None:
 
 
 def check_save(sender: Any, instance: Any, using: str, update_fields: Collection[str] | None, **_: object) -> None:
-    if current.get() is None:
-        return
-    overwrites, meta, values = find_overwrites(connections[using].connection), sender._meta, vars(instance)
-    if overwrites is None or (primary_key := values.get(meta.pk.attname)) is None:
+    meta, values = sender._meta, vars(instance)
+    if (scope := current.get()) is None or (primary_key := values.get(meta.pk.attname)) is None:
         return
     key = meta.db_table, repr(primary_key)
+    if (overwrites := find_overwrites(connections[using].connection)) is None:
+        (find_early_loads(scope, using) or {}).pop((using, key), None)
+        return
     is_early = key not in overwrites.loaded  # then it precedes the block's locks
     loaded = overwrites.loaded_earlier.pop((using, key), {}) if is_early else overwrites.loaded[key]
     names = [

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from ._scope import REMEDY, Scope, current, enter_scope, install_framework_hooks, warn_once, warn_or_refuse
 
 if TYPE_CHECKING:
-    from ._overwrites import RowKey
+    from ._overwrites import EarlyLoads
 
 SEEMING_REFUSALS = 400, 402, 404, 410, 412, 422
 
@@ -77,7 +77,7 @@ class HandlerScope(Scope):
         self._has_block = False  # a handler without one may be idempotent in another way
         self._early_write = ""
         self._asks_server = False
-        self.loaded: dict[tuple[object, RowKey], dict[str, object]] = {}  # by alias too; see `Overwrites.loaded`
+        self.loaded: EarlyLoads = {}
 
     def add_view(self, view: View) -> None:
         self._views.append(view)

@@ -137,7 +137,7 @@ def follow_statement(
         if local.overwrites is not None:
             if local.overwrites.is_reading and not is_write:
                 return
-            local.overwrites.note_statement(sql)
+            local.overwrites.note_statement(sql, values)
         local.has_called_routine |= calls_routine(sql)
         local.has_hidden_write |= local.has_called_routine or has_writing_clause(sql)
         local.has_written |= is_write or local.has_called_routine

@@ -8,19 +8,23 @@ import datetime
 import decimal
 import enum
 import functools
+import re
 import uuid
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from ._commit_order import LOCK
 from ._errors import Error
 from ._foreign import read_error_code
+from ._savepoints import find_scope
 from ._scope import warn_once
-from ._sql_text import LOCKING_READ, WORD
+from ._sql_text import LOCKING_READ, WORD, WRITE, read_start, split_condition
 
 if TYPE_CHECKING:
     from ._local import Local
 
 RowKey = tuple[str, str]  # a table, and the repr() of a primary key
+EarlyLoads = dict[tuple[object, RowKey], dict[str, object]]  # by alias too
 # Takes the framework's connection and whether to lock.  Returns the row's values, or None.
 Reader = Callable[[Any, bool], Sequence[object] | None]
 
@@ -29,9 +33,16 @@ ROWS_MAX = 10_000
 CALLS_MAX = 10_000
 UNSUPPORTED = "0A000"
 RECORD_CHANGED = 1020  # with MariaDB's innodb_snapshot_isolation
+ASSIGNED = re.compile(r"""\b(\w++)[`"]?\s*+=""")
+# A driver's placeholder, with its name or number, and the column that gets its value.
+PLACEHOLDER = re.compile(r"""(?:\b(\w++)[`"]?\s*+=\s*+)?(?:%\((\w+)\)s|\$(\d+)|%s)""")
 LOST = (
-    "a step overwrites a row of {} that another transaction has changed since the step loaded it.  Callbacks run "
-    "outside the locks of their callers: load the row with SELECT FOR UPDATE in the step"
+    "a step overwrites a row of {} that has changed since it was loaded.  Callbacks run outside the locks of their "
+    "callers: load the row within the step, with SELECT FOR UPDATE"
+)
+LOST_IN_SQL = (
+    "a callback or guarded call reads {}.{} without a lock and then overwrites it, so it may lose a concurrent change: "
+    "add to the column in SQL, or read it with SELECT FOR UPDATE"
 )
 LOST_IN_BLOCK = (
     "a guarded block overwrites a row of {} that has changed since it was loaded: load the row within the block, "
@@ -52,6 +63,19 @@ def is_comparable(value: object) -> bool:
     return type(value) in COMPARABLE_TYPES or isinstance(value, enum.Enum | datetime.timedelta)
 
 
+def list_assigned_numbers(changes: str, values: object) -> list[str]:
+    """The columns that get a number as a parameter.  A value such as a status rarely derives from the old one."""
+    listed = values if isinstance(values, Sequence) else ()
+    named = values if isinstance(values, Mapping) else dict(enumerate(listed, 1))
+    return [
+        column.lower()
+        for position, (column, name, number) in enumerate(PLACEHOLDER.findall(changes), 1)
+        if column
+        and isinstance(value := named.get(name or int(number or position)), int | float | decimal.Decimal)
+        and not isinstance(value, bool | enum.Enum)
+    ]
+
+
 class StaleRows(Error):
     """A call has to be repeated."""
 
@@ -63,14 +87,14 @@ class Overwrites:
         """A lock on one of the database's `views` might fail the transaction."""
         self._views, self._warning = views, warning
         self.loaded: dict[RowKey, dict[str, object]] = {}  # for a framework that does not keep those values
-        self.loaded_earlier: dict[tuple[object, RowKey], dict[str, object]] = {}  # by a handler, before its block
+        self.loaded_earlier: EarlyLoads = {}  # by a handler or a step's caller
         self.held: set[RowKey] = set()  # the rows that no other transaction can change any more
         self.is_reading = False
         self._locking_reads: set[str] = set()
         self._earlier_reads: set[str] = set()  # the tables that were read before any lock
         self._initial: dict[RowKey, Sequence[object] | None] = {}  # of locked rows, without the call's own changes
 
-    def note_statement(self, sql: object) -> None:
+    def note_statement(self, sql: object, values: object) -> None:
         if self.is_reading or not isinstance(sql, str):
             return
         if LOCKING_READ.search(text := sql.lower()):
@@ -121,6 +145,26 @@ class RepeatableOverwrites(Overwrites):
         self._call = xid, branch
         self._locked: dict[RowKey, Reader] = {}
         self._stale: dict[RowKey, Reader] = {}
+        self._unlocked: set[str] = set()  # the words of its queries before any lock
+        self._has_locked = False
+
+    def note_statement(self, sql: object, values: object) -> None:
+        """SQL does not show which row it has read, so that mistake cannot be repaired like that of an object."""
+        super().note_statement(sql, values)
+        if self.is_reading or not isinstance(sql, str) or find_scope() is None:
+            return
+        text = read_start(sql, len(sql))
+        found = WRITE.match(text)
+        self._has_locked |= text.startswith(("update", "delete")) or LOCK.search(text) is not None
+        if text.startswith("select") and not self._has_locked:
+            self._unlocked.update(WORD.findall(text), ["*"] * ("*" in text.replace("(*)", "")))
+        elif found and found[0].startswith("update") and found[1] in self._unlocked:
+            is_object = any(table.lower() == found[1] for table, _ in self.held) or found[1] in self._locking_reads
+            changes, condition = split_condition(text)
+            columns = [] if is_object else list_assigned_numbers(sql[: len(sql) - len(condition)], values)
+            if not set(WORD.findall(condition)) & set(ASSIGNED.findall(changes)):  # such as a version
+                for column in columns if "*" in self._unlocked else self._unlocked.intersection(columns):
+                    warn_once(LOST_IN_SQL.format(found[1], column))
 
     async def lock_rows(self, local: "Local") -> None:
         """Call it before the application's work.  It locks the rows that earlier attempts found changed."""

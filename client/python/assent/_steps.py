@@ -435,7 +435,8 @@ class Steps:
             if (identity := await read_identity(local.database, self._table)) is None:
                 raise MissingIdentity
             if local.has_framework:
-                local.watch_overwrites(Overwrites(await list_views(local)))
+                local.watch_overwrites(overwrites := Overwrites(await list_views(local)))
+                overwrites.loaded_earlier = tx._loaded
             execution._payload["identity"] = identity
             execution._payload |= await local.read_schemas()
             step_scope.step = await tx._register_step(execution)

@@ -27,6 +27,7 @@ from ._handler import current_handler
 from ._hook_threads import PendingHooks
 from ._local import Local, is_connector, open_local
 from ._lock_waits import branch_owners
+from ._overwrites import EarlyLoads
 from ._psycopg_hooks import check_hidden_cursors
 from ._requests import (
     COMMITTED,
@@ -122,6 +123,7 @@ class BaseTransaction:
         self._branches: set[str] = set()
         self._incomplete = 0  # branches that may be registered but whose join has not succeeded
         self._released: list[Local] = []
+        self._loaded: EarlyLoads = {}  # outside its branches and steps
         self._late_hooks: list[Callable[[], None]] = []  # of a joined request
         self._is_open = True
         timeout_us = begun["deadlineUs"] - begun["createdUs"] if begun.get("deadlineUs") else None

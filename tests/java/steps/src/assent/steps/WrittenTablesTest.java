@@ -60,7 +60,7 @@ class WrittenTablesTest {
         try (Service started = start(database, kind)) {
             assertAll(this::checkTables, this::checkSnapshot, this::checkCompensation, this::checkDeletedRow,
                     this::checkTruncate, this::checkRemoteStep, this::checkDuplicates, this::checkNewProcess,
-                    this::checkRowCounts, this::checkObjects);
+                    this::checkRowCounts, this::checkOverwrite, this::checkObjects);
         }
         try (Service started = start(database, kind)) { // the first may have used up the warning of a new object
             checkNewTrigger();
@@ -189,6 +189,21 @@ class WrittenTablesTest {
             List<String> warnings = rollBack(() -> run(each.get(0).split(";")), () -> run(each.get(1).split(";")));
             assertEquals(each.get(2).isEmpty() ? List.of() : List.of(true),
                     warnings.stream().map(warning -> warning.contains(each.get(2))).toList(), each + ": " + warnings);
+        }
+    }
+
+    /** Each case has the compensation's query and update. Only the last may lose a concurrent change. */
+    private void checkOverwrite() {
+        admin.batchUpdate("create table tank (id int primary key, n int, status text)", "insert into tank values (1, 0, '')");
+        String query = "select n, status from tank";
+        String overwrite = "update tank set n = ? where id = 1";
+        for (List<String> each : List.of(List.of(query + " for update", overwrite), List.of(query, overwrite + " and n > -9"),
+                List.of(query, overwrite.replace("?", "n + ?")), List.of(query, overwrite.replace("n =", "status =")),
+                List.of(query, overwrite))) {
+            assertEquals(each.equals(List.of(query, overwrite)), rollBack(() -> run("update tank set n = n - 1"), () -> {
+                s.jdbc().execute(each.get(0));
+                s.jdbc().update(each.get(1), 5);
+            }).toString().contains("reads a number of tank without a lock"), each.toString());
         }
     }
 

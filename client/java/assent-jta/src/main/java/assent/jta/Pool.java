@@ -233,8 +233,10 @@ final class Pool {
                 if (!voting && OwnSql.find() != OwnSql.GUARD) {
                     checkTenant(sql);
                     stepChecks.prepareStatement(sql);
-                    if (completion.isNested() && completion.step() == null && isKnownProduct() && OwnSql.find() == null) {
-                        unlockedReads.prepareStatement(sql);
+                    LocalStep step = completion.step();
+                    if ((step == null ? completion.isNested() : step.caller() == null) && isKnownProduct()
+                            && OwnSql.find() == null) {
+                        unlockedReads.prepareStatement(sql, step);
                     }
                 }
                 Object result = execution.run();

@@ -28,6 +28,7 @@ final class Resource {
     final Map<String, Collection<TableWatch.UniqueKey>> uniqueKeys = new ConcurrentHashMap<>();
     /** What {@link UnlockedReads} has learned. */
     final Set<String> checkedTables = ConcurrentHashMap.newKeySet();
+    final Map<String, Set<String>> numericColumns = new ConcurrentHashMap<>();
     /** Those that are in use. */
     final Set<Pool.Lease> leases = ConcurrentHashMap.newKeySet();
     final TenantTables tenantTables;

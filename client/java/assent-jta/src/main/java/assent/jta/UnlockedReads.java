@@ -5,7 +5,9 @@ import assent.jta.internal.Jdbc;
 import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.StatementWatch;
 import java.sql.PreparedStatement;
+import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.sql.Types;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
@@ -19,7 +21,7 @@ import java.util.regex.Pattern;
 /**
  * Warns of a joined request whose write depends on a read without a lock, while another transaction is prepared. No lock of the
  * application protects that read, because it ends before the caller's commit. The server is asked only about the tables that an
- * earlier request has changed in that way.
+ * earlier request has changed in that way. A step's callback has no such lock either, and needs no rival to cause its warning.
  */
 final class UnlockedReads {
     private static final String PREPARED_WRITES = "select from pg_catalog.pg_locks join pg_catalog.pg_class c "
@@ -28,6 +30,8 @@ final class UnlockedReads {
     private static final Pattern QUERY = Pattern.compile(Jdbc.LEADING + "select\\b");
     private static final Pattern UPDATE = Pattern.compile(Jdbc.LEADING + "update\\b.*?\\bset\\b(.*?)\\bwhere\\b(.*)");
     private static final Pattern ASSIGNMENT = Pattern.compile("\\b(\\w++)[`\"]?\\s*+=");
+    private static final Pattern PARAMETER = Pattern.compile(ASSIGNMENT + "\\s*\\?");
+    private static final Set<Integer> NUMBERS = Set.of(Types.INTEGER, Types.BIGINT, Types.NUMERIC, Types.DECIMAL, Types.DOUBLE);
     private static final Pattern ALL_COLUMNS = Pattern.compile("[\\s.,]\\*\\s*(?:,|from\\b)");
     private static final int QUERIES_MAX = 100;
     /** From here to Hibernate's flush, whose entities have a check of their own. */
@@ -49,14 +53,15 @@ final class UnlockedReads {
         this.tables = tables;
     }
 
-    /** Call it before each statement of a joined request. A lock on any row may protect the values that it writes. */
-    void prepareStatement(String sql) throws SQLException {
+    /** Call it before each statement. {@code callback} is null in a joined request. A lock on any row may protect the values. */
+    void prepareStatement(String sql, LocalStep callback) throws SQLException {
         String text = sql == null ? "" : sql.toLowerCase(Locale.ROOT);
         if (!QUERY.matcher(text).lookingAt()) {
-            checkWrite(text);
+            checkWrite(text, callback);
         } else if (TableWatch.takesLock(text)) {
             queries.clear();
-        } else if (!tables.hasLocked() && !tables.hasChangedRows() && queries.size() < QUERIES_MAX && queries.add(text)) {
+        } else if (!tables.hasLocked() && (callback == null ? !tables.hasChangedRows() : tables.getChanges().modified() == 0)
+                && queries.size() < QUERIES_MAX && queries.add(text) && callback == null) {
             for (String table : resource.checkedTables) {
                 if (!contention.containsKey(table) && !StatementWatch.needsNeighbour(text)
                         && UnseenWrites.listWords(text).contains(table)) {
@@ -66,7 +71,7 @@ final class UnlockedReads {
         }
     }
 
-    private void checkWrite(String text) throws SQLException {
+    private void checkWrite(String text, LocalStep callback) throws SQLException {
         Matcher target = Jdbc.TARGET.matcher(text);
         if (queries.isEmpty() || !target.lookingAt()) {
             return;
@@ -75,6 +80,13 @@ final class UnlockedReads {
         boolean inserts = target.group(1) != null;
         List<String> reads = queries.stream().filter(query -> UnseenWrites.listWords(query).contains(table)).toList();
         if (reads.isEmpty() || !inserts && !updatesReadValue(text, reads)) {
+            return;
+        }
+        if (callback != null) {
+            if (!inserts && overwritesNumber(table, text, reads)) {
+                callback.doubt().logOnce("its callback reads a number of " + table + " without a lock and then overwrites it, so "
+                        + "it may lose a concurrent change. Add to the column in SQL, or read it with SELECT FOR UPDATE");
+            }
             return;
         }
         resource.checkedTables.add(table);
@@ -99,6 +111,24 @@ final class UnlockedReads {
                 : increments.stream().anyMatch(found -> found.group(2).equals("-") ? readsColumn(query, found.group(1))
                         : query.indexOf(',') < 0 && UnseenWrites.listWords(query).contains(found.group(1))))
                 && !Jdbc.isCalledBy(FLUSH_FRAMES, frame -> frame.getClassName().endsWith(".ActionQueue"));
+    }
+
+    /** Another value, such as a status, rarely derives from the old one. */
+    private boolean overwritesNumber(String table, String update, List<String> reads) throws SQLException {
+        if (!resource.numericColumns.containsKey(table)) {
+            Set<String> names = new HashSet<>();
+            try (ResultSet columns = session.driver.getMetaData().getColumns(session.driver.getCatalog(), null, table, null)) {
+                while (columns.next()) {
+                    if (NUMBERS.contains(columns.getInt("DATA_TYPE"))) {
+                        names.add(columns.getString("COLUMN_NAME").toLowerCase(Locale.ROOT));
+                    }
+                }
+            }
+            resource.numericColumns.put(table, names);
+        }
+        return listNames(PARAMETER, UPDATE.matcher(update).replaceFirst("$1")).stream()
+                .filter(resource.numericColumns.get(table)::contains)
+                .anyMatch(column -> reads.stream().anyMatch(query -> readsColumn(query, column)));
     }
 
     private static boolean readsColumn(String query, String column) {

@@ -10,6 +10,9 @@ public interface Doubt {
     /** For work that is usually correct. It throws only with {@code assent.strict=all}. */
     void warn(String reason);
 
+    /** It never throws. */
+    void logOnce(String reason);
+
     /** Only {@code assent.refused} makes it throw. */
     void warnUnlessRefused(DoubtfulWork kind, String reason);
 

@@ -64,7 +64,8 @@ final class Doubts {
             }
         }
 
-        void logOnce(String reason) {
+        @Override
+        public void logOnce(String reason) {
             if (!isReviewed(step) && warned.add(describe(step, reason))) {
                 LOG.log(Level.WARNING, "This may be a mistake: {0}", describe(step, reason));
             }
