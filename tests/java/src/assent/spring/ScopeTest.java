@@ -47,6 +47,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.beans.factory.BeanCreationException;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.boot.test.system.CapturedOutput;
@@ -65,7 +66,10 @@ import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.TransactionManager;
 import org.springframework.transaction.UnexpectedRollbackException;
+import org.springframework.transaction.interceptor.DefaultTransactionAttribute;
+import org.springframework.transaction.interceptor.TransactionInterceptor;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
@@ -233,6 +237,55 @@ class ScopeTest {
                 stack.credit(Way.JPA, null, account);
             })).getMessage().contains("was never committed"));
             assertEquals(List.of(3L, 0L), World.balances(account));
+        }
+    }
+
+    @ParameterizedTest
+    @CsvSource({"0, own", "1, own", "0, local", "1, local", "0, bank-a", "1, bank-b"})
+    @ExtendWith(OutputCaptureExtension.class)
+    void aMethodThatLosesItsLevelOrLockCausesAWarning(int side, String name, CapturedOutput output) throws Exception {
+        try (HikariDataSource pool = createPool(side); ConfigurableApplicationContext context = (name.equals("local")
+                ? new SpringApplicationBuilder(StarterTest.Bare.class) : describe())
+                .initializers((GenericApplicationContext c) -> c.registerBean("own", DataSource.class, () -> pool))
+                .properties("assent.nodes=" + World.NODES, "logging.level.assent=warn").run()) {
+            DataSource source = context.getBean(name.equals("local") ? "own" : name, DataSource.class);
+            TransactionManager owner = name.equals("local") ? new JdbcTransactionManager(source)
+                    : context.getBean(PlatformTransactionManager.class);
+            int account = World.openAccount(URLS.get(side));
+            String usual = side == 0 ? "READ_COMMITTED" : "REPEATABLE_READ";
+            for (String kind : List.of("DEFAULT", usual, "SERIALIZABLE", "synchronized")) {
+                DefaultTransactionAttribute attribute = new DefaultTransactionAttribute();
+                attribute.setIsolationLevelName("ISOLATION_" + (kind.equals("synchronized") ? "DEFAULT" : kind));
+                Runnable method = (Runnable) new ProxyFactory(Runnable.class, new TransactionInterceptor(owner,
+                        (called, type) -> attribute)) {
+                    {
+                        setTarget((Runnable) () -> {
+                            synchronized (attribute) { // it ends before the commit without the guard too
+                                World.add(source, account, 1);
+                            }
+                        });
+                    }
+                }.getProxy();
+                Guard.unsigned(source).consume("scope", UUID.randomUUID().toString(), (connection, call) -> {
+                    if (!kind.equals("synchronized")) {
+                        method.run();
+                        return;
+                    }
+                    synchronized (pool) {
+                        method.run();
+                    }
+                });
+                assertEquals(List.of(kind.startsWith("S") || kind.startsWith("s"), kind.equals("synchronized")), Stream.of(
+                        "does not apply", "the synchronized block").map(output.getAll()::contains).toList(), kind);
+            }
+            assertEquals(4, World.balance(URLS.get(side), account));
+            assertThrows(SQLException.class, () -> Guard.unsigned(source).consume("scope", UUID.randomUUID().toString(),
+                    (connection, call) -> {
+                        World.add(source, account, 1);
+                        connection.close();
+                        throw new SQLException("a pool of assent keeps its connection");
+                    }));
+            assertFalse(output.getAll().contains("was never committed"), output.getAll());
         }
     }
 

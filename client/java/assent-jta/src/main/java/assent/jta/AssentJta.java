@@ -4,6 +4,7 @@ import assent.client.AssentClient;
 import assent.client.AssentException;
 import assent.client.internal.GuardBegin;
 import assent.client.internal.OwnSql;
+import assent.client.internal.Warnings;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.EscapeLog;
 import assent.jta.internal.Framework;
@@ -144,6 +145,19 @@ public final class AssentJta
             } catch (IllegalStateException e) {
                 transaction.markForRollback(e);
                 throw e;
+            }
+        }
+    }
+
+    /** Not part of the API. A method has this level. In a step or an effect, the guard row has already fixed one. */
+    public void checkIsolation(String method, int level) {
+        List<Branch> branches = isLibraryTransaction() && !isJoined() ? activeTransaction().completion.branches() : List.of();
+        if (!branches.isEmpty() && branches.get(0).lease != null) {
+            try {
+                Integer own = activeTransaction().isolation();
+                doubtPolicy().checkIsolation(method, level, own != null ? own : branches.get(0).lease.tables().readIsolation());
+            } catch (SQLException e) { // the transaction has failed, which its next statement reports
+                Warnings.JTA.logOnce("Cannot compare the isolation level of a method: {0}", e.getSQLState());
             }
         }
     }

@@ -431,7 +431,11 @@ final class TableWatch {
     }
 
     boolean keepsSnapshot() throws SQLException {
-        return session.driver.getTransactionIsolation() >= Connection.TRANSACTION_REPEATABLE_READ;
+        return readIsolation() >= Connection.TRANSACTION_REPEATABLE_READ;
+    }
+
+    int readIsolation() throws SQLException {
+        return session.driver.getTransactionIsolation();
     }
 
     /** For each table that it has used, whether it has written. Only PostgreSQL needs no {@code wrote}. */

@@ -259,6 +259,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         }
         if (status.hasTransaction() && definition.getIsolationLevel() != TransactionDefinition.ISOLATION_DEFAULT) {
             jta.setJoinedIsolation(definition.getIsolationLevel());
+            jta.checkIsolation(definition.getName(), definition.getIsolationLevel());
         }
         boolean suspends = definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_NOT_SUPPORTED;
         boolean hidesViews = suspends && ending.get() != null && !ending.get().views.holders().isEmpty();

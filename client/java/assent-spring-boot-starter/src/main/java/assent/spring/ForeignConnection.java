@@ -143,7 +143,8 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
 
     /** It precedes the call, because the application sees the failure of a commit or rollback. */
     private void checkEffectWrite(String call, Object[] args) {
-        if (call.equals("close")) {
+        GuardedWork.Work work = pools.unguardedWrites().guardedWork().findWork();
+        if (call.equals("close") && !(isOfGuard && work != null && !work.hasCommitted())) { // the guard refuses that
             Warnings.SPRING.reportMistake("a write of an effect or its listener through the DataSource bean '" + name + "' was "
                     + "never committed, because its connection has no auto-commit. After the commit or with NOT_SUPPORTED, write "
                     + "in a method with REQUIRES_NEW");
@@ -177,6 +178,7 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
         pools.unguardedWrites().guardedWork().noteConnection(outside ? null : this);
         if (!outside) {
             pools.checkLocalStatement(name, sql);
+            pools.unguardedWrites().guardedWork().checkMethod(target);
         }
         Execution checked = () -> watch.execute(outside && pools.isInScope() ? this : null, pools.workerWrites(), null, method,
                 sql, () -> Jdbc.forward(statement, method, args));

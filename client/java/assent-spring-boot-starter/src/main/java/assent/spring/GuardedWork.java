@@ -13,12 +13,17 @@ import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.WriteRule;
 import assent.spring.web.SpringInternals;
+import assent.spring.web.SpringInternals.RunningMethod;
+import java.sql.Connection;
+import java.sql.SQLException;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.function.Function;
 import java.util.stream.Stream;
+import org.springframework.beans.factory.BeanFactory;
+import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -36,6 +41,7 @@ final class GuardedWork {
     /** Returns the rule for a write that a listener makes outside the guard, given the reason. */
     private final Function<String, WriteRule> createRule;
     private final LostUpdates lostUpdates;
+    private final MonitorCheck monitors;
     /** The actions and tries whose guard rows have committed, until their handlers respond, perhaps on another thread. */
     private final Slots<Boolean> committedCalls = new Slots<>();
     private final ThreadLocal<ThreadState> threads = ThreadLocal.withInitial(ThreadState::new);
@@ -104,6 +110,7 @@ final class GuardedWork {
         /** The latest that has entered the guard and run. */
         private Call call;
         private boolean hasWritten;
+        private RunningMethod checkedMethod;
         /** A failed method whose {@code noRollbackFor} asks to keep the work so far, or null. */
         private String keeper;
         private boolean isSuspended;
@@ -272,7 +279,8 @@ final class GuardedWork {
         }
     }
 
-    GuardedWork(DoubtPolicy doubts, Function<String, WriteRule> createRule) {
+    GuardedWork(DoubtPolicy doubts, BeanFactory beans, Function<String, WriteRule> createRule) {
+        this.monitors = new MonitorCheck(MonitorCheck.LIBRARY, beans);
         this.doubts = doubts;
         this.createRule = createRule;
         this.lostUpdates = HAS_ENTITIES ? new LostUpdates(doubts, this::findUnlockedLoads) : null;
@@ -363,6 +371,21 @@ final class GuardedWork {
     /** The thread's next statement runs on this connection, or on one that is known to be outside if it is null. */
     void noteConnection(Object connection) {
         threads.get().connection = connection;
+    }
+
+    /** Before a statement on a pool other than assent's. Its method would have had a transaction of its own without the guard. */
+    void checkMethod(Connection target) throws SQLException {
+        Work work = isOnGuardConnection() && OwnSql.find() == null ? findWork() : null;
+        RunningMethod method = work != null && work.isEffect && !work.hasCommitted ? SpringInternals.findRunningMethod() : null;
+        if (method != null && !method.equals(work.checkedMethod)) {
+            work.checkedMethod = method;
+            if (method.definition().getIsolationLevel() != TransactionDefinition.ISOLATION_DEFAULT) {
+                doubts.checkIsolation(method.name(), method.definition().getIsolationLevel(), target.getTransactionIsolation());
+            }
+            if (!method.definition().isReadOnly() && TransactionSynchronizationManager.isSynchronizationActive()) {
+                monitors.checkStatement(doubts, method.name());
+            }
+        }
     }
 
     /** Call it before {@link #findRule}. */

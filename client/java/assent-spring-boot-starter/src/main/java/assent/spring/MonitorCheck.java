@@ -2,6 +2,7 @@ package assent.spring;
 
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.DoubtPolicy.Refusal;
 import java.lang.management.ManagementFactory;
 import java.lang.management.MonitorInfo;
@@ -16,11 +17,14 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
 import java.util.function.BiConsumer;
+import java.util.function.Consumer;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ReflectionUtils;
 
 /**
@@ -44,6 +48,11 @@ final class MonitorCheck {
     private final Map<String, Integer> calls = new ConcurrentHashMap<>();
     private volatile long due = System.nanoTime();
 
+    /** Where the findings go. {@code atCommit} takes a check that must wait for the transaction's commit. */
+    private record Reporter(BiConsumer<DoubtfulWork, String> ofBlock, BiConsumer<DoubtfulWork, String> ofLock,
+            BiConsumer<DoubtfulWork, String> late, Consumer<Runnable> atCommit) {
+    }
+
     MonitorCheck(String owners, BeanFactory beans) {
         this.beans = beans instanceof ConfigurableListableBeanFactory all ? all : null;
         this.owners = Pattern.compile(owners);
@@ -51,6 +60,23 @@ final class MonitorCheck {
 
     /** Call it within the block. {@code name} may be null. */
     void check(AssentJta jta, String name) {
+        check(name, false, new Reporter(jta::reportDoubt, jta::reportListedDoubt,
+                (kind, reason) -> jta.doubtPolicy().warn(kind, Refusal.NEVER, reason), jta::checkAtCommit));
+    }
+
+    /** A local manager does not announce a method that takes part, so a statement of that method calls this. It only warns. */
+    void checkStatement(DoubtPolicy doubts, String name) {
+        BiConsumer<DoubtfulWork, String> warn = (kind, reason) -> doubts.warn(kind, Refusal.NEVER, reason);
+        check(name, true, new Reporter(warn, warn, warn, check -> TransactionSynchronizationManager.registerSynchronization(
+                new TransactionSynchronization() {
+                    @Override
+                    public void afterCommit() {
+                        check.run();
+                    }
+                })));
+    }
+
+    private void check(String name, boolean isWithinMethod, Reporter reporter) {
         int limit = name == null ? UNNAMED_CALLS_MAX : NAMED_CALLS_MAX;
         if (calls.merge(String.valueOf(name), 1, (count, one) -> Math.min(count, limit) + one) > limit
                 && System.nanoTime() - due < 0) {
@@ -68,23 +94,27 @@ final class MonitorCheck {
         if (owner == stack.length) {
             return;
         }
+        int start = 0; // the locks within the method, also those of Hibernate and the driver, end before any commit
+        while (isWithinMethod && start < owner && !stack[start].getClassName().startsWith("org.springframework.transaction.")) {
+            start++;
+        }
         for (MonitorInfo monitor : thread.getLockedMonitors()) {
             StackTraceElement frame = monitor.getLockedStackFrame();
-            if (frame != null && monitor.getLockedStackDepth() < owner
+            if (frame != null && monitor.getLockedStackDepth() >= start && monitor.getLockedStackDepth() < owner
                     && !frame.getClassName().startsWith("org.springframework.")) {
-                report(name, jta::reportDoubt, "the synchronized block in " + frame.getClassName() + "." + frame.getMethodName());
+                report(name, reporter.ofBlock, "the synchronized block in " + frame.getClassName() + "." + frame.getMethodName());
             }
         }
         Set<String> classes = new HashSet<>();
-        Arrays.stream(stack, 0, owner).forEach(frame -> classes.add(frame.getClassName()));
+        Arrays.stream(stack, start, owner).forEach(frame -> classes.add(frame.getClassName()));
         Set<String> enclosing = new HashSet<>();
         Arrays.stream(stack, owner, stack.length).map(StackTraceElement::getClassName).filter(classes::remove)
                 .forEach(enclosing::add);
-        listHeldLocks(classes).keySet().forEach(field -> report(name, jta::reportListedDoubt, "the lock in " + field));
+        listHeldLocks(classes).keySet().forEach(field -> report(name, reporter.ofLock, "the lock in " + field));
         // These may have taken their locks before the transaction, and then still hold them at its commit.
-        listHeldLocks(enclosing).forEach((field, lock) -> jta.checkAtCommit(() -> {
+        listHeldLocks(enclosing).forEach((field, lock) -> reporter.atCommit.accept(() -> {
             if (!isHeld(lock)) {
-                report(name, (kind, reason) -> jta.doubtPolicy().warn(kind, Refusal.NEVER, reason), "the lock in " + field);
+                report(name, reporter.late, "the lock in " + field);
             }
         }));
     }

@@ -49,8 +49,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     private final Map<String, AtomicLong> checkedQueries = new ConcurrentHashMap<>();
     /** The handlers that have written and then called the guard. Only the latter shows that the write is doubtful. */
     private final Set<String> earlyWriters = ConcurrentHashMap.newKeySet();
-    private final GuardedWork guardedWork =
-            new GuardedWork(doubts, reason -> new SeparateWrite(DoubtfulWork.LISTENER_WRITES, reason, Refusal.IF_LISTED, null));
+    private final GuardedWork guardedWork;
     /** The handlers that have entered the guard. */
     private final Set<String> guardedHandlers = ConcurrentHashMap.newKeySet();
     /** The routes that have written for an action or try without the guard. */
@@ -62,6 +61,8 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             Consumer<SQLException> failTransaction) {
         properties.configure(doubts);
         this.beans = beans;
+        this.guardedWork = new GuardedWork(doubts, beans,
+                reason -> new SeparateWrite(DoubtfulWork.LISTENER_WRITES, reason, Refusal.IF_LISTED, null));
         this.isInJta = isInJta;
         this.failTransaction = failTransaction;
     }

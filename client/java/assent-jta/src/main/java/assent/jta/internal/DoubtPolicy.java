@@ -3,6 +3,7 @@ package assent.jta.internal;
 import assent.client.AssentException;
 import assent.jta.DoubtfulWork;
 import java.lang.System.Logger.Level;
+import java.sql.Connection;
 import java.util.Collection;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -52,6 +53,15 @@ public final class DoubtPolicy {
         warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "a request has committed a transaction across databases, services or "
                 + "steps, but responds with the status " + status + ". Only an exception that leaves the transactional method "
                 + "rolls it back, not a returned error");
+    }
+
+    /** A method takes part in the transaction of a step, a callback or an effect. {@code method} may be null. */
+    public void checkIsolation(String method, int declared, int actual) {
+        if (declared != actual && declared != Connection.TRANSACTION_READ_UNCOMMITTED) {
+            warn(DoubtfulWork.LOCKS, Refusal.NEVER, "the isolation level of " + (method != null ? method : "a method") + " does "
+                    + "not apply, because it takes part in the transaction of a step or of the guard. Declare it on the step, "
+                    + "or on a method that calls a static method of Guard, or lock the rows");
+        }
     }
 
     /** For work that it is too late to refuse. */

@@ -8,6 +8,7 @@ import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.context.ApplicationEvent;
 import org.springframework.context.event.ApplicationListenerMethodAdapter;
 import org.springframework.core.SpringVersion;
+import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.event.TransactionPhase;
 import org.springframework.transaction.event.TransactionalApplicationListener;
 import org.springframework.transaction.interceptor.RuleBasedTransactionAttribute;
@@ -30,6 +31,10 @@ public final class SpringInternals {
     private static final Pattern OUTSIDE_STATE = Pattern.compile("@|(?<!&)&(?!&)|\\bT\\s*\\(|\\b(?i:new)\\s");
     private static final String EVENTS = "org.springframework.transaction.event.";
 
+    /** A method with {@code @Transactional}. */
+    public record RunningMethod(String name, TransactionDefinition definition) {
+    }
+
     /** Only a subclass may ask for the innermost transactional method. */
     private abstract static class Aspect extends TransactionAspectSupport {
         static String findMethod(boolean hasCommitRule) {
@@ -37,6 +42,12 @@ public final class SpringInternals {
             return info == null || String.valueOf(info.getTransactionAttribute())
                     .contains("," + RuleBasedTransactionAttribute.PREFIX_COMMIT_RULE) != hasCommitRule ? null
                     : info.getJoinpointIdentification();
+        }
+
+        static RunningMethod describeMethod() {
+            TransactionInfo info = currentTransactionInfo();
+            return info == null || !info.hasTransaction() ? null
+                    : new RunningMethod(info.getJoinpointIdentification(), info.getTransactionAttribute());
         }
 
         static boolean isMarked() {
@@ -134,6 +145,11 @@ public final class SpringInternals {
     /** The same for a method that has such a rule. */
     public static String findMethodThatKeepsWork() {
         return filterFailed(Aspect.findMethod(true));
+    }
+
+    /** The innermost one, or null. */
+    public static RunningMethod findRunningMethod() {
+        return Aspect.describeMethod();
     }
 
     private static String filterFailed(String method) {
