@@ -124,11 +124,12 @@ def test_a_lock_wait_ends_at_the_deadline(client, bank, side):
     with contextlib.closing(server.connect()) as holder:
         execute(holder, bank.sql(1))
         with pytest.raises((psycopg.errors.LockNotAvailable, psycopg.errors.QueryCanceled, pymysql.OperationalError,
-                            assent.Error)):  # the second: a busy machine has begun the wait late
+                            assent.Error)) as caught:  # the second: a busy machine has begun the wait late
             with client.transaction(timeout_ms=1000) as tx:
                 tx.join(server.name, connection)
                 assert execute(connection, setting) != before
                 execute(connection, bank.sql(1))
+    assert caught.type is assent.Error or "timeout has passed" in caught.value.__notes__[0]
     assert execute(connection, setting) == before
 
 

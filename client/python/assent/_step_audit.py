@@ -211,7 +211,8 @@ def report_no_write(declaration: Declaration, work: Work, block: Block, cause: N
     elif cause == "failed" or (block.step is not None and block.step.op == "cancel" and not is_expected):
         warn_or_refuse(
             block,
-            f"{function.name} has changed no row, but counts as done: raise its errors, and list its tenant as context",
+            f"{function.name} has changed no row, but counts as done: save its changes, raise its errors, and list any "
+            "tenant as context",
         )
     elif work.local.has_statements and block.step is not None and block.step.op == "confirm":
         warn_once(f"{function.name} has used the database and changed no row, but counts as done: to fail, raise")

@@ -67,6 +67,7 @@ Mode = Literal["XA", "AT", "TCC"]
 
 UNDEFINED_OBJECT = "42704"
 READ_ONLY = "25006", 1792
+TIMED_OUT = "the transaction's timeout has passed, which ends a wait for a lock, as in a deadlock across databases"
 # The leader commits the branches that the application has not reported within this time after the decision.
 FINISH_MS = 500
 # How long after its deadline a joined request's hooks wait for the outcome.
@@ -474,6 +475,9 @@ class BaseTransaction:
         elif any(isinstance(text, str) and "XAER_RMFAIL" in text for text in cause.args):  # also a framework's wrapper
             with contextlib.suppress(AttributeError):  # the exception is frozen
                 cause.add_note(REFUSED_IN_BRANCH)
+        elif self._members and self._get_remaining_ms() == 1 and isinstance(cause, Exception):
+            with contextlib.suppress(AttributeError):
+                cause.add_note(TIMED_OUT)
 
     async def _undo(self, cause: BaseException, wait: float) -> None:
         self._scope.has_failed = True
