@@ -96,6 +96,38 @@ def test_a_callback_that_overwrites_a_number_with_sql(shop, client, caplog):
             shop.check(tx, "ROLLED_BACK", 100 + count)
 
 
+@for_kinds(["fastapi-asyncpg-postgresql", "fastapi-aiomysql-mariadb"])
+def test_the_forms_in_which_a_step_overwrites_a_number(shop, client, caplog):
+    async def change(session, sql, amount):
+        await session.execute(sqlalchemy.text("select balance from account where id = :id"), {"id": shop.account})
+        await session.execute(sqlalchemy.text(sql), {"id": shop.account, "n": amount})
+
+    update = "update account set balance = {} where id = :id".format
+    is_postgresql = shop.server.name == "postgresql"
+    upsert = "insert into account (id, balance) values (:id, :n) " + (
+        "on conflict (id) do update set balance = " if is_postgresql else "on duplicate key update balance = ")
+    inserted = "excluded.balance" if is_postgresql else "values(balance)"
+    for sql, amount, report in [
+            (update(":n"), 5, "logged"), (update(":n"), 0, ""), (update(":n + balance"), 5, ""), (upsert + ":n", 6, "logged"),
+            (upsert + inserted, 7, "logged"), (f"{upsert}{inserted} + account.balance", 5, "")]:
+        shop.inside["saga"] = lambda session, sql=sql, amount=amount: change(session, sql, amount)
+        with stacks.expect_report(report, "reads account.balance without a lock", caplog), client.transaction():
+            shop.send((shop.saga, 0))
+
+
+@for_kinds(["fastapi-psycopg-postgresql"])
+@pytest.mark.parametrize("earlier", [0, 10])
+def test_a_step_that_merges_an_outdated_object(shop, client, caplog, earlier):
+    with orm.Session(sqlalchemy.create_engine("postgresql+psycopg://", creator=shop.server.connect)) as session:
+        row = session.get(Account, shop.account)
+    session.bind.dispose()
+    shop.server.run(f"update account set balance = balance + {earlier} where id = '{shop.account}'")
+    row.balance += 1
+    shop.inside["saga"] = lambda session: session.merge(row).balance
+    with stacks.expect_report("logged" * bool(earlier), "a step overwrites a row of account", caplog), client.transaction():
+        shop.send((shop.saga, 0))
+
+
 @for_kinds(["wsgi-psycopg-postgresql"])
 @pytest.mark.parametrize("earlier", ["nothing", "step", "own save"])
 def test_a_step_that_saves_an_object_of_its_caller(shop, client, caplog, earlier):

@@ -8,17 +8,15 @@ import datetime
 import decimal
 import enum
 import functools
-import re
 import uuid
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Container, Sequence
 from typing import TYPE_CHECKING, Any
 
-from ._commit_order import LOCK
 from ._errors import Error
 from ._foreign import read_error_code
-from ._savepoints import find_scope
 from ._scope import warn_once
-from ._sql_text import LOCKING_READ, WORD, WRITE, read_start, split_condition
+from ._sql_text import LOCKING_READ, WORD
+from ._unlocked_updates import UnlockedUpdates
 
 if TYPE_CHECKING:
     from ._local import Local
@@ -33,16 +31,9 @@ ROWS_MAX = 10_000
 CALLS_MAX = 10_000
 UNSUPPORTED = "0A000"
 RECORD_CHANGED = 1020  # with MariaDB's innodb_snapshot_isolation
-ASSIGNED = re.compile(r"""\b(\w++)[`"]?\s*+=""")
-# A driver's placeholder, with its name or number, and the column that gets its value.
-PLACEHOLDER = re.compile(r"""(?:\b(\w++)[`"]?\s*+=\s*+)?(?:%\((\w+)\)s|\$(\d+)|%s)""")
 LOST = (
     "a step overwrites a row of {} that has changed since it was loaded.  Callbacks run outside the locks of their "
     "callers: load the row within the step, with SELECT FOR UPDATE"
-)
-LOST_IN_SQL = (
-    "a callback or guarded call reads {}.{} without a lock and then overwrites it, so it may lose a concurrent change: "
-    "add to the column in SQL, or read it with SELECT FOR UPDATE"
 )
 LOST_IN_BLOCK = (
     "a guarded block overwrites a row of {} that has changed since it was loaded: load the row within the block, "
@@ -63,19 +54,6 @@ def is_comparable(value: object) -> bool:
     return type(value) in COMPARABLE_TYPES or isinstance(value, enum.Enum | datetime.timedelta)
 
 
-def list_assigned_numbers(changes: str, values: object) -> list[str]:
-    """The columns that get a number as a parameter.  A value such as a status rarely derives from the old one."""
-    listed = values if isinstance(values, Sequence) else ()
-    named = values if isinstance(values, Mapping) else dict(enumerate(listed, 1))
-    return [
-        column.lower()
-        for position, (column, name, number) in enumerate(PLACEHOLDER.findall(changes), 1)
-        if column
-        and isinstance(value := named.get(name or int(number or position)), int | float | decimal.Decimal)
-        and not isinstance(value, bool | enum.Enum)
-    ]
-
-
 class StaleRows(Error):
     """A call has to be repeated."""
 
@@ -83,13 +61,14 @@ class StaleRows(Error):
 class Overwrites:
     """Of the local transaction of a step or joined request."""
 
-    def __init__(self, views: Container[str] = (), warning: str = LOST) -> None:
+    def __init__(self, views: Container[str] = (), warning: str = LOST, *, checks_sql: bool = False) -> None:
         """A lock on one of the database's `views` might fail the transaction."""
         self._views, self._warning = views, warning
         self.loaded: dict[RowKey, dict[str, object]] = {}  # for a framework that does not keep those values
         self.loaded_earlier: EarlyLoads = {}  # by a handler or a step's caller
         self.held: set[RowKey] = set()  # the rows that no other transaction can change any more
         self.is_reading = False
+        self._updates = UnlockedUpdates(self._has_objects) if checks_sql else None
         self._locking_reads: set[str] = set()
         self._earlier_reads: set[str] = set()  # the tables that were read before any lock
         self._initial: dict[RowKey, Sequence[object] | None] = {}  # of locked rows, without the call's own changes
@@ -97,10 +76,16 @@ class Overwrites:
     def note_statement(self, sql: object, values: object) -> None:
         if self.is_reading or not isinstance(sql, str):
             return
+        if self._updates is not None:
+            self._updates.note_statement(sql, values)
         if LOCKING_READ.search(text := sql.lower()):
             self._locking_reads.update(WORD.findall(text))
         elif text.startswith("select"):
             self._earlier_reads.update(set(WORD.findall(text)) - self._locking_reads)
+
+    def _has_objects(self, table: str) -> bool:
+        """Whether an update of `table` may be that of an object which was compared or locked."""
+        return table in self._locking_reads or any(key[0].lower() == table for key in self.held)
 
     def needs_check(self, key: RowKey, has_identity_map: bool = False) -> bool:
         """A query with a lock does not refresh the objects that an identity map already holds."""
@@ -141,30 +126,10 @@ class RepeatableOverwrites(Overwrites):
     """Of a call that is repeated after an exception, and so can fail rather than lose an update."""
 
     def __init__(self, xid: str, branch: str) -> None:
-        super().__init__()
+        super().__init__(checks_sql=True)
         self._call = xid, branch
         self._locked: dict[RowKey, Reader] = {}
         self._stale: dict[RowKey, Reader] = {}
-        self._unlocked: set[str] = set()  # the words of its queries before any lock
-        self._has_locked = False
-
-    def note_statement(self, sql: object, values: object) -> None:
-        """SQL does not show which row it has read, so that mistake cannot be repaired like that of an object."""
-        super().note_statement(sql, values)
-        if self.is_reading or not isinstance(sql, str) or find_scope() is None:
-            return
-        text = read_start(sql, len(sql))
-        found = WRITE.match(text)
-        self._has_locked |= text.startswith(("update", "delete")) or LOCK.search(text) is not None
-        if text.startswith("select") and not self._has_locked:
-            self._unlocked.update(WORD.findall(text), ["*"] * ("*" in text.replace("(*)", "")))
-        elif found and found[0].startswith("update") and found[1] in self._unlocked:
-            is_object = any(table.lower() == found[1] for table, _ in self.held) or found[1] in self._locking_reads
-            changes, condition = split_condition(text)
-            columns = [] if is_object else list_assigned_numbers(sql[: len(sql) - len(condition)], values)
-            if not set(WORD.findall(condition)) & set(ASSIGNED.findall(changes)):  # such as a version
-                for column in columns if "*" in self._unlocked else self._unlocked.intersection(columns):
-                    warn_once(LOST_IN_SQL.format(found[1], column))
 
     async def lock_rows(self, local: "Local") -> None:
         """Call it before the application's work.  It locks the rows that earlier attempts found changed."""

@@ -3,17 +3,18 @@
 import dataclasses
 import decimal
 import functools
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from sqlalchemy import BigInteger, Connection, Integer, Numeric, bindparam, event, inspect, select
-from sqlalchemy.orm import Mapper, PassiveFlag
+from sqlalchemy.orm import Mapper, PassiveFlag, Session
 from sqlalchemy.orm.attributes import get_history, instance_dict
 from sqlalchemy.sql.expression import RollbackToSavepointClause
 
 from ._local import find_markers, find_overwrites, find_replaced, is_at_branch
-from ._overwrites import Overwrites, Reader, RowKey, is_comparable
-from ._scope import warn_once
+from ._methods import replace_method
+from ._overwrites import LOST, Overwrites, Reader, RowKey, is_comparable
+from ._scope import current, warn_once
 from ._sqlalchemy_internals import is_row_update
 
 # The values that a database compares as exactly as Python does: the type of their columns, and of their parameters.
@@ -131,6 +132,20 @@ def list_replaced(mapper: Any, instance: Any) -> dict[str, object]:
         and (history := get_history(instance, name, PassiveFlag.PASSIVE_NO_INITIALIZE)).deleted
         and all(map(is_comparable, (*history.deleted, *history.added)))
     }
+
+
+def check_merge(merge: Callable[..., Any], session: Session, instance: Any, **options: Any) -> Any:
+    """It copies all attributes, also those that the application has not changed."""
+    merged, scope = merge(session, instance, **options), current.get()
+    if scope is not None and scope.step is not None and merged is not instance and (state := inspect(instance)).key:
+        loaded = {name: state.dict[name] for name in state.unmodified & state.dict.keys()}
+        loaded |= list_replaced(state.mapper, instance)
+        if any(loaded.get(name, old) != old for name, old in list_replaced(state.mapper, merged).items()):
+            warn_once(LOST.format(identify_row(state.mapper, merged)[0]))
+    return merged
+
+
+replace_method(Session, "merge", check_merge)
 
 
 @event.listens_for(Mapper, "before_update")

@@ -435,7 +435,7 @@ class Steps:
             if (identity := await read_identity(local.database, self._table)) is None:
                 raise MissingIdentity
             if local.has_framework:
-                local.watch_overwrites(overwrites := Overwrites(await list_views(local)))
+                local.watch_overwrites(overwrites := Overwrites(await list_views(local), checks_sql=True))
                 overwrites.loaded_earlier = tx._loaded
             execution._payload["identity"] = identity
             execution._payload |= await local.read_schemas()

@@ -198,12 +198,18 @@ class WrittenTablesTest {
         String query = "select n, status from tank";
         String overwrite = "update tank set n = ? where id = 1";
         for (List<String> each : List.of(List.of(query + " for update", overwrite), List.of(query, overwrite + " and n > -9"),
-                List.of(query, overwrite.replace("?", "n + ?")), List.of(query, overwrite.replace("n =", "status =")),
+                List.of(query, overwrite.replace("?", "? + n")), List.of(query, overwrite.replace("n =", "status =")),
                 List.of(query, overwrite))) {
             assertEquals(each.equals(List.of(query, overwrite)), rollBack(() -> run("update tank set n = n - 1"), () -> {
                 s.jdbc().execute(each.get(0));
                 s.jdbc().update(each.get(1), 5);
             }).toString().contains("reads a number of tank without a lock"), each.toString());
+        }
+        for (String change : List.of("values(n) + n", "values(n)")) {
+            assertEquals(change.equals("values(n)"), rollBack(s.stock::delegateSometimes, () -> {
+                s.jdbc().execute(query);
+                run("insert into tank (id, n) values (1, 9) on duplicate key update n = " + change);
+            }, () -> run("update tank set n = n - 1")).toString().contains("reads a number of tank"), change);
         }
     }
 

@@ -233,10 +233,8 @@ final class Pool {
                 if (!voting && OwnSql.find() != OwnSql.GUARD) {
                     checkTenant(sql);
                     stepChecks.prepareStatement(sql);
-                    LocalStep step = completion.step();
-                    if ((step == null ? completion.isNested() : step.caller() == null) && isKnownProduct()
-                            && OwnSql.find() == null) {
-                        unlockedReads.prepareStatement(sql, step);
+                    if ((completion.isNested() || completion.step() != null) && isKnownProduct() && OwnSql.find() == null) {
+                        unlockedReads.prepareStatement(sql, completion.step());
                     }
                 }
                 Object result = execution.run();

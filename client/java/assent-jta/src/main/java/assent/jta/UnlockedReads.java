@@ -21,7 +21,7 @@ import java.util.regex.Pattern;
 /**
  * Warns of a joined request whose write depends on a read without a lock, while another transaction is prepared. No lock of the
  * application protects that read, because it ends before the caller's commit. The server is asked only about the tables that an
- * earlier request has changed in that way. A step's callback has no such lock either, and needs no rival to cause its warning.
+ * earlier request has changed in that way. No lock of a caller keeps callbacks from a step's rows, so steps need no rival.
  */
 final class UnlockedReads {
     private static final String PREPARED_WRITES = "select from pg_catalog.pg_locks join pg_catalog.pg_class c "
@@ -30,7 +30,11 @@ final class UnlockedReads {
     private static final Pattern QUERY = Pattern.compile(Jdbc.LEADING + "select\\b");
     private static final Pattern UPDATE = Pattern.compile(Jdbc.LEADING + "update\\b.*?\\bset\\b(.*?)\\bwhere\\b(.*)");
     private static final Pattern ASSIGNMENT = Pattern.compile("\\b(\\w++)[`\"]?\\s*+=");
-    private static final Pattern PARAMETER = Pattern.compile(ASSIGNMENT + "\\s*\\?");
+    private static final Pattern UPSERT =
+            Pattern.compile("(?s).*?\\b(?:do\\s+update\\s+set|duplicate\\s+key\\s+update)\\b(?!.*\\bwhere\\b)(.*)");
+    /** A column that gets exactly a parameter, or the value of an upsert's row. */
+    private static final Pattern PARAMETER = Pattern.compile(ASSIGNMENT
+            + "\\s*+(?:\\?|(?:values\\s*\\(|excluded\\.|new\\.)[`\"]?\\1\\b[`\")]*+)\\s*+(?![-+*/])");
     private static final Set<Integer> NUMBERS = Set.of(Types.INTEGER, Types.BIGINT, Types.NUMERIC, Types.DECIMAL, Types.DOUBLE);
     private static final Pattern ALL_COLUMNS = Pattern.compile("[\\s.,]\\*\\s*(?:,|from\\b)");
     private static final int QUERIES_MAX = 100;
@@ -53,15 +57,15 @@ final class UnlockedReads {
         this.tables = tables;
     }
 
-    /** Call it before each statement. {@code callback} is null in a joined request. A lock on any row may protect the values. */
-    void prepareStatement(String sql, LocalStep callback) throws SQLException {
+    /** Call it before each statement. {@code step} is null in a joined request. A lock on any row may protect the values. */
+    void prepareStatement(String sql, LocalStep step) throws SQLException {
         String text = sql == null ? "" : sql.toLowerCase(Locale.ROOT);
         if (!QUERY.matcher(text).lookingAt()) {
-            checkWrite(text, callback);
+            checkWrite(text, step);
         } else if (TableWatch.takesLock(text)) {
             queries.clear();
-        } else if (!tables.hasLocked() && (callback == null ? !tables.hasChangedRows() : tables.getChanges().modified() == 0)
-                && queries.size() < QUERIES_MAX && queries.add(text) && callback == null) {
+        } else if (!tables.hasLocked() && (step == null ? !tables.hasChangedRows() : tables.getChanges().modified() == 0)
+                && queries.size() < QUERIES_MAX && queries.add(text) && step == null) {
             for (String table : resource.checkedTables) {
                 if (!contention.containsKey(table) && !StatementWatch.needsNeighbour(text)
                         && UnseenWrites.listWords(text).contains(table)) {
@@ -71,7 +75,7 @@ final class UnlockedReads {
         }
     }
 
-    private void checkWrite(String text, LocalStep callback) throws SQLException {
+    private void checkWrite(String text, LocalStep step) throws SQLException {
         Matcher target = Jdbc.TARGET.matcher(text);
         if (queries.isEmpty() || !target.lookingAt()) {
             return;
@@ -82,10 +86,11 @@ final class UnlockedReads {
         if (reads.isEmpty() || !inserts && !updatesReadValue(text, reads)) {
             return;
         }
-        if (callback != null) {
-            if (!inserts && overwritesNumber(table, text, reads)) {
-                callback.doubt().logOnce("its callback reads a number of " + table + " without a lock and then overwrites it, so "
-                        + "it may lose a concurrent change. Add to the column in SQL, or read it with SELECT FOR UPDATE");
+        if (step != null) {
+            Matcher changes = (inserts ? UPSERT : UPDATE).matcher(text);
+            if (changes.matches() && overwritesNumber(table, changes.group(1), reads)) {
+                step.doubt().logOnce("it or its callback reads a number of " + table + " without a lock and then overwrites it, "
+                        + "so it may lose a concurrent change. Add to the column in SQL, or read it with SELECT FOR UPDATE");
             }
             return;
         }
@@ -114,7 +119,7 @@ final class UnlockedReads {
     }
 
     /** Another value, such as a status, rarely derives from the old one. */
-    private boolean overwritesNumber(String table, String update, List<String> reads) throws SQLException {
+    private boolean overwritesNumber(String table, String changes, List<String> reads) throws SQLException {
         if (!resource.numericColumns.containsKey(table)) {
             Set<String> names = new HashSet<>();
             try (ResultSet columns = session.driver.getMetaData().getColumns(session.driver.getCatalog(), null, table, null)) {
@@ -126,8 +131,7 @@ final class UnlockedReads {
             }
             resource.numericColumns.put(table, names);
         }
-        return listNames(PARAMETER, UPDATE.matcher(update).replaceFirst("$1")).stream()
-                .filter(resource.numericColumns.get(table)::contains)
+        return listNames(PARAMETER, changes).stream().filter(resource.numericColumns.get(table)::contains)
                 .anyMatch(column -> reads.stream().anyMatch(query -> readsColumn(query, column)));
     }
 
