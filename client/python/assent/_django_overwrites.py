@@ -40,13 +40,13 @@ def find_early_loads(scope: Scope, alias: str) -> EarlyLoads | None:
     """Those that precede a guarded block or a step."""
     if isinstance(scope, HandlerScope):
         return scope.loaded
-    tx = scope.block and scope.block.tx
+    tx = None if scope.block is None else scope.block.tx
     return None if tx is None or id(connections[alias].connection) in enlisted else tx._loaded
 
 
 @functools.wraps(load_instance)
 def from_db(model: Any, db: str | None, field_names: Sequence[str], values: Sequence[object], **options: Any) -> Any:
-    if (scope := current.get()) is not None and db in connections:
+    if (scope := current.get()) is not None and db is not None and db in connections:
         if (overwrites := find_overwrites(connections[db].connection)) is not None:
             if len(overwrites.loaded) < ROWS_MAX:
                 key, loaded = copy_values(model, field_names, values)

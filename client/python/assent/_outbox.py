@@ -316,7 +316,7 @@ class BaseOutbox:
             if has_rows:
                 raise Error("CONFLICT", f"the outbox table of {self._resource} has changed during the transaction")
             if time.monotonic() >= self._fallback_until:
-                self._warn_of_preparing("a transaction cannot see its table, as from an old snapshot or another database")
+                self._warn_of_preparing("a transaction cannot see its table, as in an old snapshot or another database")
             return None
         pending.tables[self] = table
         get_outside_transaction(sender.database.connection).has_drawn_position = isinstance(sender.database, PostgreSql)
