@@ -25,6 +25,8 @@ import org.hibernate.LazyInitializationException;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.annotation.Transactional;
 
@@ -79,6 +81,19 @@ class ReturnedEntitiesTest {
 
         void forget(int id, boolean withPieces) {
         }
+
+        @SagaStep(compensate = "unweigh")
+        public Piece weigh(int id, boolean merges) {
+            Piece piece = entities.find(Piece.class, id);
+            piece.weight += 10;
+            return piece;
+        }
+
+        void unweigh(int id, boolean merges, Piece result) {
+            Piece piece = merges ? result : entities.find(Piece.class, id);
+            piece.weight -= 10;
+            entities.merge(piece);
+        }
     }
 
     static class Dispatcher {
@@ -113,6 +128,20 @@ class ReturnedEntitiesTest {
             assertEquals(totalWeight, Service.connect(POSTGRESQL).queryForObject(
                     "select coalesce(sum(weight), 0) from piece where parcel_id = ?", Integer.class, id));
         });
+    }
+
+    @ParameterizedTest
+    @CsvSource({"true, 0, 1", "false, 7, 8", "true, 7, 1"})
+    void aCompensationThatSavesAnOutdatedResultCausesAWarning(boolean merges, int later, int weight) {
+        int id = openAccount(POSTGRESQL);
+        Service.connect(POSTGRESQL).execute("insert into piece values (" + id + ", null, 1)");
+        List<String> warnings = StepsTest.collectWarnings("assent.spring", "", () -> Service.awaitEnd(s.run(false, () -> {
+            s.context.getBean(Depot.class).weigh(id, merges);
+            Service.connect(POSTGRESQL).update("update piece set weight = weight + ? where id = ?", later, id);
+        })));
+        assertEquals(weight != 1 + later, warnings.toString().contains("a later change of " + Piece.class.getName() + ".weight"));
+        assertEquals(weight,
+                Service.connect(POSTGRESQL).queryForObject("select weight from piece where id = ?", Integer.class, id));
     }
 
     @Test

@@ -9,6 +9,7 @@ import jakarta.persistence.EntityManagerFactory;
 import java.util.Collections;
 import java.util.IdentityHashMap;
 import java.util.List;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
 import java.util.function.Consumer;
@@ -27,6 +28,7 @@ import org.hibernate.type.Type;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.orm.ObjectOptimisticLockingFailureException;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.util.ReflectionUtils;
 
 /**
  * A caller's entity does not see what a step has committed, so its update would overwrite that. After a step, the row is
@@ -183,6 +185,7 @@ public final class StaleEntities {
         EntityPersister persister = event.getPersister();
         SharedSessionContractImplementor session = StoredRows.findSession(event);
         checkMerge(event);
+        checkGivenResult(event, factory);
         if (transactions.hasCalledStep() || CallerEntities.SESSIONS.contains(session)) {
             String field = rows.findOverwrittenField(event, session, false);
             if (field != null) {
@@ -218,6 +221,27 @@ public final class StaleEntities {
                     && StoredRows.isComparable(type, event.getOldState()[index], event.getState()[index])) {
                 jta.reportListedDoubt(DoubtfulWork.LOCKS, "the caller of a step sets " + value.field() + " back to its value in "
                         + "that step's result, and so overwrites a later change. Load the entity by its id instead");
+            }
+        }
+    }
+
+    /** A callback may save its step's result. That is harmless only while the row still has those values. */
+    private void checkGivenResult(PreUpdateEvent event, EntityManagerFactory factory) {
+        EntityPersister persister = event.getPersister();
+        if (!(jta.getResource(StepEntities.GivenResult.class) instanceof StepEntities.GivenResult given)) {
+            return;
+        }
+        List<String> names = List.of(persister.getPropertyNames());
+        for (StepEntities.Value value : given.values()) {
+            int index = value.entity().getClass() == event.getEntity().getClass() ? names.indexOf(value.field().getName()) : -1;
+            if (index >= 0 && persister.getPropertyUpdateability()[index] && isChanged(event, value.field().getName())
+                    && persister.getPropertyTypes()[index] instanceof BasicType<?> type
+                    && StoredRows.isComparable(type, event.getOldState()[index], value.before())
+                    && !type.isSame(event.getOldState()[index], value.before())
+                    && Objects.equals(event.getState()[index], ReflectionUtils.getField(value.field(), value.entity()))
+                    && event.getId().equals(factory.getPersistenceUnitUtil().getIdentifier(value.entity()))) {
+                given.doubt().logOnce("its callback saves the entity of its result, and so overwrites a later change of "
+                        + persister.getEntityName() + "." + value.field().getName() + ". Load the entity by its id");
             }
         }
     }

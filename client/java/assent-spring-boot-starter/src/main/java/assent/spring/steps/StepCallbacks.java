@@ -4,6 +4,7 @@ import assent.client.Call;
 import assent.client.Guard;
 import assent.client.internal.CallThreads;
 import assent.client.internal.WaitingMessages;
+import assent.spring.BootClasses;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.util.Map;
 import org.springframework.transaction.TransactionDefinition;
@@ -106,6 +107,9 @@ final class StepCallbacks {
             Object[] arguments = runner.json.decodeArguments(method, payload, callback.method().getParameterCount());
             if (callback.takesResult() && committed) {
                 arguments[method.parameterKeys.size()] = runner.json.decodeResult(method, result);
+            }
+            if (callback.takesResult() && BootClasses.HAS_JPA) {
+                StepEntities.watchGivenResult(arguments[method.parameterKeys.size()], doubt, runner.jta);
             }
             if (callback.takesStep()) {
                 arguments[arguments.length - 1] = current;

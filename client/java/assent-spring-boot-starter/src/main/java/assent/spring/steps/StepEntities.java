@@ -58,6 +58,10 @@ final class StepEntities {
             }
         }
 
+        Object before() {
+            return before;
+        }
+
         Object entity() {
             return entity;
         }
@@ -106,6 +110,10 @@ final class StepEntities {
         List<Value> findValues(Class<?> type, Object id) {
             return byRow.getOrDefault(List.of(type, id), List.of());
         }
+    }
+
+    /** The fields of the entities in the result that a callback has got. */
+    record GivenResult(List<Value> values, Doubts.Call doubt) {
     }
 
     private StepEntities() {
@@ -184,6 +192,11 @@ final class StepEntities {
                 }
             });
         }
+    }
+
+    /** Call it in a callback's transaction. */
+    static void watchGivenResult(Object result, Doubts.Call doubt, AssentJta jta) {
+        jta.putResource(GivenResult.class, new GivenResult(listValues(new Object[] {unwrap(result)}, 0), doubt));
     }
 
     /** Contents are copied down to {@code depth}. */
