@@ -134,9 +134,9 @@ def list_replaced(mapper: Any, instance: Any) -> dict[str, object]:
     }
 
 
-def check_merge(merge: Callable[..., Any], session: Session, instance: Any, **options: Any) -> Any:
+def check_merge(merge: Callable[..., Any], session: Session, instance: Any, *args: Any, **options: Any) -> Any:
     """It copies all attributes, also those that the application has not changed."""
-    merged, scope = merge(session, instance, **options), current.get()
+    merged, scope = merge(session, instance, *args, **options), current.get()
     if scope is not None and scope.step is not None and merged is not instance and (state := inspect(instance)).key:
         loaded = {name: state.dict[name] for name in state.unmodified & state.dict.keys()}
         loaded |= list_replaced(state.mapper, instance)
