@@ -66,7 +66,8 @@ class Overwrites:
         self._views, self._warning = views, warning
         self.loaded: dict[RowKey, dict[str, object]] = {}  # for a framework that does not keep those values
         self.loaded_earlier: EarlyLoads = {}  # by a handler or a step's caller
-        self.held: set[RowKey] = set()  # the rows that no other transaction can change any more
+        self._held: set[RowKey] = set()
+        self._held_tables: set[str] = set()
         self.is_reading = False
         self._updates = UnlockedUpdates(self._has_objects) if checks_sql else None
         self._locking_reads: set[str] = set()
@@ -85,13 +86,18 @@ class Overwrites:
 
     def _has_objects(self, table: str) -> bool:
         """Whether an update of `table` may be that of an object which was compared or locked."""
-        return table in self._locking_reads or any(key[0].lower() == table for key in self.held)
+        return table in self._locking_reads or table in self._held_tables
+
+    def hold_row(self, key: RowKey) -> None:
+        """No other transaction can change it any more."""
+        self._held.add(key)
+        self._held_tables.add(key[0].lower())
 
     def needs_check(self, key: RowKey, has_identity_map: bool = False) -> bool:
         """A query with a lock does not refresh the objects that an identity map already holds."""
         table = key[0].lower()
         is_locked = table in self._locking_reads and not (has_identity_map and table in self._earlier_reads)
-        return key not in self.held and not is_locked
+        return key not in self._held and not is_locked
 
     def compare(
         self, connection: object, key: RowKey, loaded: Sequence[object], reader: Reader, updater: Reader | None = None
@@ -104,7 +110,7 @@ class Overwrites:
     def _read_row(
         self, connection: object, key: RowKey, reader: Reader, updater: Reader | None = None
     ) -> Sequence[object] | None:
-        self.held.add(key)
+        self.hold_row(key)
         self.is_reading = True
         locks = key[0].lower() not in self._views and key[0] not in unlockable
         try:

@@ -111,7 +111,7 @@ class RowCheck:
 @event.listens_for(Mapper, "after_insert")
 def note_insert(mapper: Any, connection: Connection, instance: object) -> None:
     if (overwrites := find_overwrites(connection.connection.driver_connection)) is not None:
-        overwrites.held.add(identify_row(mapper, instance))
+        overwrites.hold_row(identify_row(mapper, instance))
     if replaced := find_replaced(connection.connection.driver_connection):
         replaced.note_object(identify_row(mapper, instance), None, instance_dict(instance))
 

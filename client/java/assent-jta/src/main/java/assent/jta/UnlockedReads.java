@@ -21,7 +21,8 @@ import java.util.regex.Pattern;
 /**
  * Warns of a joined request whose write depends on a read without a lock, while another transaction is prepared. No lock of the
  * application protects that read, because it ends before the caller's commit. The server is asked only about the tables that an
- * earlier request has changed in that way. No lock of a caller keeps callbacks from a step's rows, so steps need no rival.
+ * earlier request has changed in that way. A step or callback that overwrites such a number always causes a warning, because
+ * callbacks run outside the locks of their callers.
  */
 final class UnlockedReads {
     private static final String PREPARED_WRITES = "select from pg_catalog.pg_locks join pg_catalog.pg_class c "
