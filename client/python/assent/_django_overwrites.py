@@ -73,8 +73,10 @@ def check_reuse(instance: Any, is_early: bool) -> None:
 
 
 def check_save(sender: Any, instance: Any, using: str, update_fields: Collection[str] | None, **_: object) -> None:
+    if (scope := current.get()) is None:
+        return
     meta, values = sender._meta, vars(instance)
-    if (scope := current.get()) is None or (primary_key := values.get(meta.pk.attname)) is None:
+    if (primary_key := values.get(meta.pk.attname)) is None:
         return
     key = meta.db_table, repr(primary_key)
     if (overwrites := find_overwrites(connections[using].connection)) is None:

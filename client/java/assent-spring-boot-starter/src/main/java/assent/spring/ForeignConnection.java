@@ -143,8 +143,7 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
 
     /** It precedes the call, because the application sees the failure of a commit or rollback. */
     private void checkEffectWrite(String call, Object[] args) {
-        GuardedWork.Work work = pools.unguardedWrites().guardedWork().findWork();
-        if (call.equals("close") && !(isOfGuard && work != null && !work.hasCommitted())) { // the guard refuses that
+        if (call.equals("close") && !awaitsGuardCommit()) { // the guard refuses that
             Warnings.SPRING.reportMistake("a write of an effect or its listener through the DataSource bean '" + name + "' was "
                     + "never committed, because its connection has no auto-commit. After the commit or with NOT_SUPPORTED, write "
                     + "in a method with REQUIRES_NEW");
@@ -158,6 +157,11 @@ final class ForeignConnection implements InvocationHandler, WriteRule {
             case "setAutoCommit" -> !(Boolean) args[0];
             default -> true;
         };
+    }
+
+    private boolean awaitsGuardCommit() {
+        GuardedWork.Work work = isOfGuard ? pools.unguardedWrites().guardedWork().findWork() : null;
+        return work != null && !work.hasCommitted();
     }
 
     private void noteEnd(String call, Object[] args) {
