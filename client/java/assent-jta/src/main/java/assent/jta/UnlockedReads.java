@@ -65,8 +65,9 @@ final class UnlockedReads {
             checkWrite(text, step);
         } else if (TableWatch.takesLock(text)) {
             queries.clear();
-        } else if (!tables.hasLocked() && (step == null ? !tables.hasChangedRows() : tables.getChanges().modified() == 0)
-                && queries.size() < QUERIES_MAX && queries.add(text) && step == null) {
+        } else if (step != null) {
+            recordQuery(text, tables.getChanges().modified() != 0);
+        } else if (recordQuery(text, tables.hasChangedRows())) {
             for (String table : resource.checkedTables) {
                 if (!contention.containsKey(table) && !StatementWatch.needsNeighbour(text)
                         && UnseenWrites.listWords(text).contains(table)) {
@@ -74,6 +75,11 @@ final class UnlockedReads {
                 }
             }
         }
+    }
+
+    /** Returns whether the query is new, and neither a lock nor a write may protect it. */
+    private boolean recordQuery(String text, boolean hasWritten) {
+        return !tables.hasLocked() && !hasWritten && queries.size() < QUERIES_MAX && queries.add(text);
     }
 
     private void checkWrite(String text, LocalStep step) throws SQLException {
