@@ -5,7 +5,6 @@ import assent.client.OutcomeUnknownException;
 import assent.client.TransactionState;
 import assent.client.internal.CallThreads;
 import assent.jta.internal.DoubtPolicy;
-import assent.jta.internal.DoubtPolicy.Refusal;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.NotSupportedException;
@@ -507,7 +506,7 @@ public final class AssentPropagation {
                 if (!safe) {
                     jta.reportListedDoubt(DoubtfulWork.FAILED_REQUESTS, reason);
                 } else if (hasWork()) {
-                    jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, reason);
+                    jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, reason);
                 }
             } else if (required && !safe && !transaction.hasCalledOthers && transaction.completion.branches().stream()
                     .noneMatch(branch -> branch.lease == null || branch.lease.tables().mayHaveChangedRows())) {
@@ -520,7 +519,7 @@ public final class AssentPropagation {
         /** Not part of the API. The response reports success, although the request has reached no handler. */
         public void reportInterception() {
             if (!safe) {
-                jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "a filter or interceptor reports success for "
+                jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, "a filter or interceptor reports success for "
                         + "a joined request, so its caller commits alone. A cached response may be that of work which has been "
                         + "rolled back: let requests with Assent-Transaction pass caches and duplicate filters");
             }
@@ -528,14 +527,14 @@ public final class AssentPropagation {
 
         /** Not part of the API. The request responds with 4xx after a transactional method has written and returned. */
         public void reportLostWrite() {
-            jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, transaction.describeRequest() + " responds with "
+            jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, transaction.describeRequest() + " responds with "
                     + "4xx, so the writes of a transactional method that has already returned roll back too. "
                     + DoubtPolicy.KEEP_WRITE);
         }
 
         /** Not part of the API. The request fails, and has written since its handler threw. */
         public void reportWriteAfterException() {
-            jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, transaction.describeRequest() + " fails, so the "
+            jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, transaction.describeRequest() + " fails, so the "
                     + "writes that follow its exception, such as those of an @ExceptionHandler, roll back too. "
                     + DoubtPolicy.KEEP_WRITE);
         }
@@ -548,7 +547,7 @@ public final class AssentPropagation {
         /** Not part of the API. The request has followed a redirect, and reports success without any work. */
         public void reportIdleRedirect() {
             if (!safe) {
-                jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, transaction.describeRequest() + " reports "
+                jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, transaction.describeRequest() + " reports "
                         + "success without a write, after a redirect, so its caller commits alone. Instead of redirecting to a "
                         + "login or error page, respond with an error status");
             }

@@ -1,7 +1,6 @@
 package assent.jta;
 
 import assent.client.internal.OwnSql;
-import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.Jdbc;
 import java.sql.SQLException;
 import java.util.List;
@@ -78,7 +77,7 @@ final class AtCheck {
         } else if (isAt && work.writes != writesAtBegin) {
             jta.reportListedDoubt(DoubtfulWork.SEPARATE_WRITES, REASON);
         } else if (isAt && work.others != othersAtBegin) {
-            jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, OTHER_WORK);
+            jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, OTHER_WORK);
         }
     }
 }

@@ -4,7 +4,6 @@ import assent.client.AssentException;
 import assent.client.internal.CallThreads;
 import assent.client.internal.GuardBegin;
 import assent.jta.Statistics.Outcome;
-import assent.jta.internal.DoubtPolicy.Refusal;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.RollbackException;
@@ -230,17 +229,17 @@ final class GlobalTransaction implements Transaction {
 
     private void reportRequests(Outcome outcome) {
         for (String service : unclaimedRequests.values()) {
-            jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, Refusal.NEVER, "a request to " + service + " was never sent, or "
+            jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, "a request to " + service + " was never sent, or "
                     + "lacks its transaction, so that its work commits by itself. Keep AssentHttpInterceptor among the "
                     + "client's interceptors, and use no asynchronous client");
         }
         for (String service : outcome == Outcome.ROLLED_BACK && unclaimedRequests.isEmpty() ? plainRequests : Set.<String>of()) {
-            jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, Refusal.NEVER, "a transaction has rolled back after a request to "
+            jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, "a transaction has rolled back after a request to "
                     + service + " by a client that is not intercepted. If that has changed data, its work stays. Use a client of "
                     + "Spring Boot's builders, and list the path in that service's assent.propagation.required");
         }
         if (completion.children().hasFailedBody() && (outcome == Outcome.COMMITTED || outcome == Outcome.VOTED)) {
-            jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the body of a response has failed after its "
+            jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, "the body of a response has failed after its "
                     + "request had done its work, and that work commits. Let the exception end the transaction");
         }
     }

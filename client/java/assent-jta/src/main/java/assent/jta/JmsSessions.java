@@ -1,7 +1,6 @@
 package assent.jta;
 
 import assent.client.AssentException;
-import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.Jdbc;
 import jakarta.jms.Connection;
 import jakarta.jms.JMSException;
@@ -89,7 +88,7 @@ final class JmsSessions extends PooledXAConnection {
     }
 
     private void warn(String reason) {
-        jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, reason);
+        jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, reason);
     }
 
     /** When the sends of a session take effect: with a JTA transaction, with its own, or at once. */

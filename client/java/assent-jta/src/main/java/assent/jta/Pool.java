@@ -5,7 +5,6 @@ import assent.client.internal.OwnSql;
 import assent.client.internal.RollbackWarnings;
 import assent.client.internal.XaTransaction;
 import assent.jta.internal.BulkInserts;
-import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.ServerWrites;
 import assent.jta.internal.StatementWatch;
@@ -247,7 +246,7 @@ final class Pool {
             } catch (SQLException e) {
                 noteStatement(sql, null, e);
                 if (session.isMysql() && BulkInserts.mayHaveUndoneWrites(session.driver, e)) {
-                    jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, BulkInserts.WARNING);
+                    jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, BulkInserts.WARNING);
                 }
                 if (Fence.hasCaused(e)) { // further statements would begin a transaction without a fence
                     SQLException refusal = fail(new SQLException(Session.ONLY_MANAGER + ": remove COMMIT from the script. The "
@@ -337,7 +336,7 @@ final class Pool {
             schemaHandle = session.isInitialSchema(name) ? null : handle;
             if (schemaHandle != null && !hadSchema && tables.countStatements() > 0
                     && Jdbc.isCalledBy(PROVIDER_FRAMES, frame -> frame.getClassName().startsWith("org.hibernate."))) {
-                jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, DoubtPolicy.Refusal.NEVER, "a statement at " + resource.name()
+                jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, "a statement at " + resource.name()
                         + " has run before Hibernate chose its tenant's schema, which under JTA happens only at Hibernate's "
                         + "first use. If it is meant for the tenant, give it a data source that chooses the schema");
             }
@@ -368,7 +367,7 @@ final class Pool {
         }
 
         void reportClosedTransaction() {
-            jta.doubtPolicy().warn(DoubtfulWork.CLOSED_SESSIONS, DoubtPolicy.Refusal.NEVER, "a connection to " + resource.name()
+            jta.doubtPolicy().warn(DoubtfulWork.CLOSED_SESSIONS, "a connection to " + resource.name()
                     + " is closed after setAutoCommit(false) and a write. Within a JTA transaction or a joined request, that "
                     + "does not roll back. To discard the write, use a savepoint; otherwise remove setAutoCommit()");
         }
@@ -409,7 +408,7 @@ final class Pool {
             if (crossing == Savepoints.Crossing.NONE) {
                 return;
             } else if (crossing == Savepoints.Crossing.WRITE) {
-                jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, "a rollback to a savepoint at "
+                jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, "a rollback to a savepoint at "
                         + resource.name() + " cannot undo the write to another database that followed that savepoint. Set a "
                         + "savepoint in each database, and roll back to both");
                 return;
@@ -534,7 +533,7 @@ final class Pool {
             checkSavepoints();
             if (!onlyRead && transaction.completion.isNested() && session.isMysql() && tables.hasIrreversibleChanges()) {
                 String reason = "a table at " + resource.name() + " has no transactions, so no rollback undoes its changes";
-                jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, reason + ". Use InnoDB");
+                jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, reason + ". Use InnoDB");
                 transaction.completion.children().recordOutsideWrite(reason);
             }
             if (countsAsWriter()) {

@@ -7,7 +7,6 @@ import static assent.jta.internal.Jdbc.forward;
 import assent.client.internal.OwnSql;
 import assent.client.internal.Replays;
 import assent.client.internal.RollbackWarnings;
-import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.LatestReads;
 import assent.jta.internal.ServerWrites;
 import assent.jta.internal.StatementWatch;
@@ -392,7 +391,7 @@ final class Session implements InvocationHandler {
                 outsideRule.noteWrite();
             }
             if (outside && lease != null) { // Agroal refuses such a statement
-                jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a ResultSet of a suspended "
+                jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, "a ResultSet of a suspended "
                         + "transaction changes a row, which shares the outcome of that one. Run the query in the inner one");
             }
             return result;

@@ -1,7 +1,6 @@
 package assent.jta;
 
 import assent.client.internal.OwnSql;
-import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.RowCounts;
@@ -237,7 +236,7 @@ final class TableWatch {
         }
         checkSnapshot(sql, takesLock, isQuery && !changes);
         if (takesLock && sql.contains("pg_try_advisory") && !unseen.listHidden(transaction).isEmpty()) {
-            unseen.warn(DoubtfulWork.LOCKS, Refusal.NEVER, "a statement tries a lock at " + resource.name() + " that another "
+            unseen.warn(DoubtfulWork.LOCKS, "a statement tries a lock at " + resource.name() + " that another "
                     + "request of its transaction may hold until the commit, so it may skip its work. Do both in one request");
         }
         if (hasLocked && sql != null) {
@@ -379,7 +378,7 @@ final class TableWatch {
     /** The branch commits before the decision, because it is {@code what}. */
     void checkNotifications(String what) {
         if (hasNotified) {
-            jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, what + " runs NOTIFY at " + resource.name()
+            jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, what + " runs NOTIFY at " + resource.name()
                     + ", which is delivered even if the transaction rolls back. Use the outbox");
         }
     }

@@ -103,7 +103,7 @@ final class UnlockedReads {
         }
         resource.checkedTables.add(table);
         if (contention.getOrDefault(table, false) && !(inserts && searchesUniqueKeys(table, reads))) {
-            doubts.warn(DoubtfulWork.LOCKS, DoubtPolicy.Refusal.NEVER, "a joined request " + (inserts ? "inserts" : "changes")
+            doubts.warn(DoubtfulWork.LOCKS, "a joined request " + (inserts ? "inserts" : "changes")
                     + " a row of " + table + " at " + resource.name() + ", which it has read without a lock while another "
                     + "transaction was prepared. A lock of the application ends before that commit. " + (inserts
                     ? "Rely on a unique key, or first lock a row" : "Read the row with SELECT FOR UPDATE"));

@@ -204,7 +204,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         if (participation == null) {
             noteEnding(status);
             if (hasLeftTransaction(status)) {
-                jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, LEFT);
+                jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, LEFT);
             }
             super.doRollback(status);
         } else if (!participation.isCompleted()) {
@@ -290,7 +290,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
                             System.nanoTime() + TimeUnit.SECONDS.toNanos(determineTimeout(definition))));
                 }
                 if (!isGlobalRollbackOnParticipationFailure() && !definition.isReadOnly()) {
-                    jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, "without "
+                    jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, "without "
                             + "globalRollbackOnParticipationFailure, the writes of a failed method commit with a joined request, "
                             + "step or effect that catches its exception. Let that exception pass");
                 }
@@ -314,7 +314,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         if (!status.isReadOnly()) {
             jta.checkAtCommit(() -> {
                 if (!status.isCompleted()) {
-                    jta.doubtPolicy().warn(DoubtfulWork.REFUSED_COMMITS, DoubtPolicy.Refusal.NEVER, LEFT_OPEN);
+                    jta.doubtPolicy().warn(DoubtfulWork.REFUSED_COMMITS, LEFT_OPEN);
                 }
             });
         }
@@ -378,7 +378,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             if (jta.isJoined() && !jta.isInStep()) {
                 jta.reportListedDoubt(DoubtfulWork.TIMEOUTS, reason);
             } else {
-                jta.doubtPolicy().warn(DoubtfulWork.TIMEOUTS, DoubtPolicy.Refusal.NEVER, reason);
+                jta.doubtPolicy().warn(DoubtfulWork.TIMEOUTS, reason);
             }
         }
     }
@@ -399,7 +399,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     }
 
     static void reportLostWork(DoubtPolicy doubts, String method) {
-        doubts.warn(DoubtfulWork.CHECKED_EXCEPTIONS, DoubtPolicy.Refusal.NEVER, method + " has noRollbackFor, but its work rolls "
+        doubts.warn(DoubtfulWork.CHECKED_EXCEPTIONS, method + " has noRollbackFor, but its work rolls "
                 + "back with the joined request, step or effect that has failed. " + DoubtPolicy.KEEP_WRITE);
     }
 

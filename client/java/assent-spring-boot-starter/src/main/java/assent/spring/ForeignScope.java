@@ -4,7 +4,6 @@ import assent.client.internal.DataSourceAlias;
 import assent.client.internal.GuardScope;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
-import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.Framework;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
@@ -203,7 +202,7 @@ class ForeignScope implements TransactionSynchronization {
         private void prepareConnection(Connection taken) throws SQLException {
             Object tracked = taken.isWrapperFor(Framework.Tracked.class) ? taken.unwrap(Framework.Tracked.class) : null;
             if (tracked == null && GuardScope.isSuspended() && !definition.isReadOnly()) {
-                jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, "an effect of the guard uses its pool "
+                jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, "an effect of the guard uses its pool "
                         + "outside its transaction, as with REQUIRES_NEW. If that writes, the write stays after a failure, and a "
                         + "retry repeats it. Write it in the same transaction");
             }

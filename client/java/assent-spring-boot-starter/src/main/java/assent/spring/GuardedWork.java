@@ -143,7 +143,7 @@ final class GuardedWork {
         /** A second delivery of a message within a batch has another string as its id. */
         void checkRetry(Call repeated) {
             if (repeated.xid() == call.xid() && repeated.branch().equals(call.branch()) && repeated.op().equals(call.op())) {
-                doubts.warn(DoubtfulWork.CAUGHT_ERRORS, Refusal.NEVER, "the transaction of " + method + " enters the guard again "
+                doubts.warn(DoubtfulWork.CAUGHT_ERRORS, "the transaction of " + method + " enters the guard again "
                         + "and finds its own row, so a retry within it skips the work that is missing. Retry the transaction");
             }
         }
@@ -208,7 +208,7 @@ final class GuardedWork {
                 public void afterCompletion(int status) {
                     close();
                     if (status == STATUS_COMMITTED && !isReached && !isEffect) { // the guard reports that of an effect
-                        doubts.warn(DoubtfulWork.CAUGHT_ERRORS, Refusal.NEVER, "an afterCommit callback of " + method + " has "
+                        doubts.warn(DoubtfulWork.CAUGHT_ERRORS, "an afterCommit callback of " + method + " has "
                                 + "failed after its guard row has committed, so a repetition skips the work of this and later "
                                 + "callbacks. Do it by hand, and send such work through the outbox");
                     }
@@ -258,12 +258,12 @@ final class GuardedWork {
                 checkChanges();
             }
             if (expectsWrite && batch.hasIdleMessage()) {
-                doubts.warn(DoubtfulWork.EMPTY_EFFECTS, Refusal.NEVER, "a message in a batch of " + method + " has changed no "
+                doubts.warn(DoubtfulWork.EMPTY_EFFECTS, "a message in a batch of " + method + " has changed no "
                         + "row, but its guard row commits with the others, so a retry is skipped. If it has failed, let that "
                         + "exception pass, or give each message a transaction of its own");
             }
             if (watchesCallbacks && hasChangedEntities()) {
-                doubts.warn(DoubtfulWork.CLOSED_SESSIONS, Refusal.NEVER, "a callback has changed an entity after the commit of "
+                doubts.warn(DoubtfulWork.CLOSED_SESSIONS, "a callback has changed an entity after the commit of "
                         + method + ", so nothing writes that change. Make it in the effect, or with REQUIRES_NEW");
             }
         }
@@ -405,7 +405,7 @@ final class GuardedWork {
         if (method.equals("rollback")) {
             thread.checksLeft = 0; // the listener may record its failure
         } else if (method.equals("setAutoCommit")) {
-            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, Refusal.NEVER, "setAutoCommit(true) commits the guard row of a message, even "
+            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, "setAutoCommit(true) commits the guard row of a message, even "
                     + "after a failure, so a redelivery skips the work that is missing. Call commit() or rollback() first");
         }
     }
@@ -442,7 +442,7 @@ final class GuardedWork {
     }
 
     private WriteRule createLateRule(String method) {
-        return () -> doubts.warn(DoubtfulWork.LISTENER_WRITES, Refusal.NEVER, method + " writes after it has committed the guard "
+        return () -> doubts.warn(DoubtfulWork.LISTENER_WRITES, method + " writes after it has committed the guard "
                 + "row. If that write fails, a redelivery skips it. Commit once, after all work of the message");
     }
 }

@@ -182,12 +182,12 @@ final class LocalScope implements TransactionSynchronization {
             doubts.report(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.IF_LISTED, work + " has caught an SQL error that has "
                     + "rolled back its earlier writes, but its commit reports success. Let that exception pass");
         } else if (hasRolledBack) { // it may have repeated those writes
-            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, work + " commits after Connection.rollback() has "
+            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, work + " commits after Connection.rollback() has "
                     + "undone its earlier writes. Throw an exception instead");
         } else if (hasFailedInBulk) {
-            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, BulkInserts.WARNING);
+            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, BulkInserts.WARNING);
         } else if (endsWithViolation) {
-            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, work + " has caught the failure of its last "
+            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, work + " has caught the failure of its last "
                     + "write, but commits the earlier ones and counts as done. Throw Guard.Refusal, or let that exception pass");
         }
         checkMarker(doubts, work);
@@ -196,7 +196,7 @@ final class LocalScope implements TransactionSynchronization {
     /** Call it before the commit or the rollback. */
     void checkMarker(DoubtPolicy doubts, String work) {
         if (hasMarker && !hasLostWrites && !hasRolledBack && runSql(writer, "release savepoint assent_call") != null) {
-            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, work + " has gone on after a procedure or DDL has "
+            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, work + " has gone on after a procedure or DDL has "
                     + "committed or rolled back its earlier writes, as SET autocommit does, or a deadlock in a query with a "
                     + "fetch size or a lock wait timeout has rolled them back. Run DDL before the transaction, let a procedure "
                     + "signal its error, read all rows of a query, and catch no timeout");

@@ -2,7 +2,6 @@ package assent.spring;
 
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
-import assent.jta.internal.DoubtPolicy;
 import jakarta.transaction.Status;
 import jakarta.transaction.Synchronization;
 import org.springframework.transaction.support.TransactionSynchronization;
@@ -26,7 +25,7 @@ record LocalWrite(AssentJta jta, String pool) implements TransactionSynchronizat
             @Override
             public void afterCompletion(int status) {
                 if (status == Status.STATUS_ROLLEDBACK) {
-                    jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a transaction has rolled "
+                    jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, "a transaction has rolled "
                             + "back after another transaction manager has committed a write to '" + pool + "', which stays. Use "
                             + "a pool of assent, or list the bean in assent.outside-datasources");
                 }

@@ -3,7 +3,6 @@ package assent.spring;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
-import assent.jta.internal.DoubtPolicy.Refusal;
 import java.lang.management.ManagementFactory;
 import java.lang.management.MonitorInfo;
 import java.lang.management.ThreadInfo;
@@ -61,12 +60,12 @@ final class MonitorCheck {
     /** Call it within the block. {@code name} may be null. */
     void check(AssentJta jta, String name) {
         check(name, false, new Reporter(jta::reportDoubt, jta::reportListedDoubt,
-                (kind, reason) -> jta.doubtPolicy().warn(kind, Refusal.NEVER, reason), jta::checkAtCommit));
+                (kind, reason) -> jta.doubtPolicy().warn(kind, reason), jta::checkAtCommit));
     }
 
     /** A local manager does not announce a method that takes part, so a statement of that method calls this. It only warns. */
     void checkStatement(DoubtPolicy doubts, String name) {
-        BiConsumer<DoubtfulWork, String> warn = (kind, reason) -> doubts.warn(kind, Refusal.NEVER, reason);
+        BiConsumer<DoubtfulWork, String> warn = (kind, reason) -> doubts.warn(kind, reason);
         check(name, true, new Reporter(warn, warn, warn, check -> TransactionSynchronizationManager.registerSynchronization(
                 new TransactionSynchronization() {
                     @Override

@@ -130,7 +130,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         if (key != null && hooks.keys.add(name)
                 && suspended.get().values().stream().anyMatch(outer -> outer != hooks && !outer.completing
                         && outer.keys.contains(name))) {
-            doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a step or new transaction sends a message "
+            doubts.warn(DoubtfulWork.SEPARATE_WRITES, "a step or new transaction sends a message "
                     + "with a key that its caller has used. It commits first, so its message overtakes the caller's. Send both "
                     + "in steps, or both in the caller");
         }
@@ -172,10 +172,10 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
             }
         }
         if (OpenManagers.findOwner(dataSource) == null && lacksManager()) {
-            doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a message is sent on a connection that no "
+            doubts.warn(DoubtfulWork.SEPARATE_WRITES, "a message is sent on a connection that no "
                     + "transaction manager commits, so it is lost. Send it in a transaction of the outbox's data source");
         } else if (OpenManagers.findOwner(dataSource) == null && hasOtherTransaction()) {
-            doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a message is sent while another data source "
+            doubts.warn(DoubtfulWork.SEPARATE_WRITES, "a message is sent while another data source "
                     + "has a transaction, and is delivered even if that one rolls back. Use an outbox of that database");
         }
         Hooks enclosing = suspended.get().get(TransactionSynchronizationManager.getResource(dataSource));
@@ -347,11 +347,11 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         public void afterCompletion(int status) {
             if (status == STATUS_COMMITTED && !completing && OpenManagers.findOwner(dataSource) == null) {
                 if (!isInTime && commitLateRows()) {
-                    doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a message is sent after a commit, so "
+                    doubts.warn(DoubtfulWork.SEPARATE_WRITES, "a message is sent after a commit, so "
                             + "it commits separately, with whatever else is open on its connection. Send it before the commit");
                 }
             } else if (isLate) {
-                doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a method has failed after it joined a "
+                doubts.warn(DoubtfulWork.SEPARATE_WRITES, "a method has failed after it joined a "
                         + "transaction that had ended, so its messages may be delivered. Give a listener REQUIRES_NEW");
             }
             batch.afterCompletion();

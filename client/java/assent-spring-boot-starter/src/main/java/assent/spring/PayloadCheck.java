@@ -2,7 +2,6 @@ package assent.spring;
 
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
-import assent.jta.internal.DoubtPolicy.Refusal;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.core.JsonFactory;
 import com.fasterxml.jackson.core.JsonParser;
@@ -154,7 +153,7 @@ final class PayloadCheck {
     }
 
     private void warn(Object part, String finding) {
-        doubts.warn(DoubtfulWork.PAYLOADS, Refusal.NEVER, "the JSON of a payload's " + part.getClass().getName() + " " + finding);
+        doubts.warn(DoubtfulWork.PAYLOADS, "the JSON of a payload's " + part.getClass().getName() + " " + finding);
     }
 
     /** A mapper may have another naming strategy. */

@@ -3,7 +3,6 @@ package assent.spring;
 import assent.client.internal.DataSourceAlias;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
-import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.OpenManagers;
 import jakarta.persistence.EntityManagerFactory;
 import java.lang.ref.Reference;
@@ -100,7 +99,7 @@ final class RoutedEntities implements PersistEventListener, MergeEventListener {
                         foreign.add(new ForeignUnit(jta, factory, source));
                         new BeanWrapperImpl(provider).setPropertyValue("dataSource", foreign.get(foreign.size() - 1));
                     } else if (!isSticky) {
-                        jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, Refusal.NEVER, "under JTA, Hibernate asks the "
+                        jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, "under JTA, Hibernate asks the "
                                 + source.getClass().getName() + " for each statement. If that chooses among databases, "
                                 + "an entity may be written to another than its own. Extend AbstractRoutingDataSource");
                     }
@@ -132,7 +131,7 @@ final class RoutedEntities implements PersistEventListener, MergeEventListener {
                     noteNewEntity(session, entity);
                     if (earlier != null && !type.eventName().equals("save") && earlier != origins.get(new Identity(entity, null))
                             && !Routes.isReplica(jta, earlier)) {
-                        jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, Refusal.NEVER, "a detached " + entity.getClass().getName()
+                        jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, "a detached " + entity.getClass().getName()
                                 + " updates a row of another database than its own, because a router has changed its target");
                     }
                 }
@@ -241,7 +240,7 @@ final class RoutedEntities implements PersistEventListener, MergeEventListener {
         Set<DataSource> known = ((Sources) jta.getResource(this)).bySession.computeIfAbsent(session, same -> new HashSet<>());
         if (isLazy && !known.isEmpty() && !known.contains(target) && !Routes.isReplica(jta, target)
                 && known.stream().noneMatch(source -> Routes.isReplica(jta, source))) {
-            jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, Refusal.NEVER, "a routing data source has changed its target before a "
+            jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, "a routing data source has changed its target before a "
                     + "lazy association was loaded, so that comes from another database, and is written there. Keep the target "
                     + "until the transaction ends");
         }

@@ -109,12 +109,12 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     }
 
     void warnOfOtherManager(String pool) {
-        doubts.warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, "a step, an effect of the guard or a joined request writes to '"
+        doubts.warn(DoubtfulWork.SEPARATE_WRITES, "a step, an effect of the guard or a joined request writes to '"
                 + pool + "' with another transaction manager. That write stays after a failure, and a retry repeats it");
     }
 
     void warnOfCaughtError(String pool) {
-        doubts.warn(DoubtfulWork.CAUGHT_ERRORS, Refusal.NEVER, "a separate transaction of an effect, as with REQUIRES_NEW, has "
+        doubts.warn(DoubtfulWork.CAUGHT_ERRORS, "a separate transaction of an effect, as with REQUIRES_NEW, has "
                 + "caught an SQL error that has rolled back its earlier writes to '" + pool + "', but its commit reports "
                 + "success. Let that exception pass");
     }
@@ -282,7 +282,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             }
             requests.close();
             if (isAction() && !hasEffectReturned) {
-                requests.report(service -> doubts.warn(DoubtfulWork.SENT_REQUESTS, Refusal.NEVER, "the " + op + " at " + name
+                requests.report(service -> doubts.warn(DoubtfulWork.SENT_REQUESTS, "the " + op + " at " + name
                         + " has sent a request to " + service + " and then failed. No compensation undoes that request, and a "
                         + "retry repeats it. If it can have changed data, make it a branch of its own"));
             }
@@ -314,7 +314,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                 checkMissingGuard();
             }
             if (hasLocalEntry && isDone && guardedWork.lacksCommit()) {
-                doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " reports success, but "
+                doubts.warn(DoubtfulWork.FAILED_REQUESTS, "the " + op + " at " + name + " reports success, but "
                         + "has not committed the connection that it has passed to the guard, so its work is lost. Call commit() "
                         + "before you respond, or use Guard.handle");
             }
@@ -323,7 +323,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                 checkCommittedCall(status, hasOwnCommit && own.isSeen && !hasWritten);
             }
             if (isAction() && SEEMING_REFUSALS.contains(status) && headers.apply("Assent-Attempt") != null) {
-                doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " responds with " + status
+                doubts.warn(DoubtfulWork.FAILED_REQUESTS, "the " + op + " at " + name + " responds with " + status
                         + ", so the coordinator repeats it, and its transaction waits. To refuse the call, respond with 409 or "
                         + "throw Guard.Refusal. A message cannot be refused");
             }
@@ -344,13 +344,13 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         /** An error may well follow work that is complete. */
         private void checkCommittedCall(int status, boolean isEmpty) {
             if (status >= 400 && isEmpty || status == 409 && isAction() && guardStatus == 200) {
-                doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " has committed its guard "
+                doubts.warn(DoubtfulWork.FAILED_REQUESTS, "the " + op + " at " + name + " has committed its guard "
                         + "row, but responds with " + status + ", so a repetition skips its work, and a rollback runs its "
                         + "compensation. Decline within the guard's transaction, by throwing Guard.Refusal");
             } else if (isEmpty && isAction() && !own.isDelivery()) {
-                doubts.warn(DoubtfulWork.EMPTY_ACTIONS, Refusal.NEVER, explainEmptyAction());
+                doubts.warn(DoubtfulWork.EMPTY_ACTIONS, explainEmptyAction());
             } else if (isEmpty && op.matches("compensate|cancel")) {
-                doubts.warn(DoubtfulWork.EMPTY_ACTIONS, Refusal.NEVER, "the " + op + " at " + name + " has changed no row, "
+                doubts.warn(DoubtfulWork.EMPTY_ACTIONS, "the " + op + " at " + name + " has changed no row, "
                         + "unless a function has, but counts as done. Check how the handler tests call.op()");
             }
         }
@@ -371,11 +371,11 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                 return;
             }
             if (hasRunEffect && !entry.runs() && entry.mistake() == null) {
-                doubts.warn(DoubtfulWork.SHARED_GUARDS, Refusal.NEVER, "one request to " + name + " enters the guard again, and "
+                doubts.warn(DoubtfulWork.SHARED_GUARDS, "one request to " + name + " enters the guard again, and "
                         + "that effect is skipped as a repetition. Do all work of a call in one effect");
             }
             if (unguardedTry != null && op.equals("cancel") && !entry.runs()) {
-                doubts.warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, "the guard skips the cancel at " + name + ", and the "
+                doubts.warn(DoubtfulWork.SEPARATE_WRITES, "the guard skips the cancel at " + name + ", and the "
                         + "try at " + unguardedTry + " writes without the guard, so a rollback may leave its work");
             }
             hasRunEffect |= entry.runs();
@@ -388,15 +388,15 @@ final class UnguardedWrites implements HandlerWatch.Factory {
                 unguardedTry = name;
             }
             if (hasWritten && !Objects.requireNonNullElse(headers.apply("Assent-Attempt"), "0").equals("0")) {
-                doubts.warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, "a repeated " + op + " at " + name + " has written "
+                doubts.warn(DoubtfulWork.SEPARATE_WRITES, "a repeated " + op + " at " + name + " has written "
                         + "without a guard, so its work may be applied twice. Use Guard.handle");
             } else if (op.matches("compensate|cancel|confirm") ? !guardedHandlers.isEmpty() || callsGuard.getAsBoolean()
                     : isAction() && hasRoute && !hasRun && (guardedHandlers.contains(name) || callsGuard.getAsBoolean())) {
-                doubts.warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " reports success without "
+                doubts.warn(DoubtfulWork.FAILED_REQUESTS, "the " + op + " at " + name + " reports success without "
                         + "having entered the guard, so it is never repeated. Cache no response, respond with an error if it "
                         + "cannot be done yet, and leave it to the guard whether there is work");
             } else if (hasWritten && op.matches("compensate|cancel") && unguardedActions.contains(name)) {
-                doubts.warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, "the handler of " + name + " has written without the "
+                doubts.warn(DoubtfulWork.SEPARATE_WRITES, "the handler of " + name + " has written without the "
                         + "guard for an action and for a " + op + ", so it may have repeated the work instead of undoing it. Use "
                         + "Guard.handle, and test call.op()");
             }
@@ -430,11 +430,11 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             }
             long missing = isAction() || op.equals("confirm") ? 0 : note.read() & ~effects;
             if ((missing & Note.SENT_REQUEST) != 0) {
-                doubts.warn(DoubtfulWork.SENT_REQUESTS, Refusal.NEVER, "the " + op + " at " + name + " sends no request, "
+                doubts.warn(DoubtfulWork.SENT_REQUESTS, "the " + op + " at " + name + " sends no request, "
                         + "although the work that it undoes has sent one. If that has changed data, the change stays");
             }
             if ((missing & Note.HAD_LISTENER) != 0) {
-                doubts.warn(DoubtfulWork.SEPARATE_WRITES, Refusal.NEVER, "the " + op + " at " + name + " has no after-commit "
+                doubts.warn(DoubtfulWork.SEPARATE_WRITES, "the " + op + " at " + name + " has no after-commit "
                         + "listener, although the work that it undoes had one. Its writes, tasks or mail stay. Use the outbox or "
                         + "a confirm");
             }
@@ -487,7 +487,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             } else if (hasRun) {
                 doubts.report(DoubtfulWork.EMPTY_ACTIONS, refusal, explainEmptyAction());
             } else if (isIdle && !op.equals("confirm")) {
-                doubts.warn(DoubtfulWork.EMPTY_ACTIONS, Refusal.NEVER, "the " + op + " at " + name + " has run no statement, but "
+                doubts.warn(DoubtfulWork.EMPTY_ACTIONS, "the " + op + " at " + name + " has run no statement, but "
                         + "counts as done. Check how the effect tests call.op(), and load an entity within it, or its "
                         + "change is not written");
             }

@@ -49,7 +49,7 @@ final class UnwatchedSources implements TransactionSynchronization {
     @Override
     public void afterCompletion(int status) {
         if (used != null && status != STATUS_COMMITTED) {
-            doubts.warn(DoubtfulWork.SEPARATE_WRITES, DoubtPolicy.Refusal.NEVER, "a transaction has rolled back after "
+            doubts.warn(DoubtfulWork.SEPARATE_WRITES, "a transaction has rolled back after "
                     + "using a " + used + " that is no bean. If that has written, its work stays. Use a pool of assent, or make "
                     + "it a bean, whose writes are checked");
         }

@@ -50,7 +50,7 @@ public final class DoubtPolicy {
     }
 
     public void warnOfFailedRequest(int status) {
-        warn(DoubtfulWork.FAILED_REQUESTS, Refusal.NEVER, "a request has committed a transaction across databases, services or "
+        warn(DoubtfulWork.FAILED_REQUESTS, "a request has committed a transaction across databases, services or "
                 + "steps, but responds with the status " + status + ". Only an exception that leaves the transactional method "
                 + "rolls it back, not a returned error");
     }
@@ -58,10 +58,15 @@ public final class DoubtPolicy {
     /** A method takes part in the transaction of a step, a callback or an effect. {@code method} may be null. */
     public void checkIsolation(String method, int declared, int actual) {
         if (declared != actual && declared != Connection.TRANSACTION_READ_UNCOMMITTED) {
-            warn(DoubtfulWork.LOCKS, Refusal.NEVER, "the isolation level of " + (method != null ? method : "a method") + " does "
+            warn(DoubtfulWork.LOCKS, "the isolation level of " + (method != null ? method : "a method") + " does "
                     + "not apply, because it takes part in the transaction of a step or of the guard. Declare it on the step, "
                     + "or on a method that calls a static method of Guard, or lock the rows");
         }
+    }
+
+    /** For work that no setting refuses. */
+    public void warn(DoubtfulWork kind, String reason) {
+        warn(kind, Refusal.NEVER, reason);
     }
 
     /** For work that it is too late to refuse. */

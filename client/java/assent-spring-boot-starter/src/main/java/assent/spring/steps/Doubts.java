@@ -4,7 +4,6 @@ import assent.client.AssentException;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.Doubt;
-import assent.jta.internal.DoubtPolicy;
 import assent.spring.web.SentRequests;
 import java.lang.System.Logger.Level;
 import java.util.List;
@@ -80,7 +79,7 @@ final class Doubts {
 
         void warnOfEmptyTry() {
             if (!isReviewed(step)) {
-                jta.doubtPolicy().warn(DoubtfulWork.EMPTY_ACTIONS, DoubtPolicy.Refusal.NEVER, "the TCC step " + step.name
+                jta.doubtPolicy().warn(DoubtfulWork.EMPTY_ACTIONS, "the TCC step " + step.name
                         + " has only read, so it has reserved nothing for the writes of its confirm, which runs after the locks "
                         + "of the step and its caller have ended. Write a reservation that the check of the next try counts, or "
                         + "list the step in assent.steps.reviewed if its confirm needs none, as with a credit");
@@ -110,7 +109,7 @@ final class Doubts {
         @Override
         public void noteNoStatement() {
             if (!SentRequests.hasAny()) {
-                jta.doubtPolicy().warn(DoubtfulWork.EMPTY_ACTIONS, DoubtPolicy.Refusal.NEVER, "the step " + step.name + " has "
+                jta.doubtPolicy().warn(DoubtfulWork.EMPTY_ACTIONS, "the step " + step.name + " has "
                         + "run no statement, but counts as done. Load an entity within the step, or its change is not written. "
                         + "Declare alwaysCompensate for an effect elsewhere");
             }
@@ -139,7 +138,7 @@ final class Doubts {
     /** The step has sent a request outside the transaction. */
     void warnOfRequest(StepMethod step, String service) {
         if (!step.alwaysCompensates && !isReviewed(step)) {
-            jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, DoubtPolicy.Refusal.NEVER, "the step " + step.name + " sends a "
+            jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, "the step " + step.name + " sends a "
                     + "request to " + service + ", but is not compensated if it fails or its process dies after that. If that "
                     + "request can change data, declare alwaysCompensate, or list the service in assent.propagation.services");
         }
@@ -147,14 +146,14 @@ final class Doubts {
 
     /** A rollback of the caller would compensate the step, so only its commit is doubtful. */
     void warnOfRejection(StepMethod step) {
-        jta.checkAtCommit(() -> jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.NEVER, "an aspect around "
+        jta.checkAtCommit(() -> jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, "an aspect around "
                 + "the step " + step.name + ", such as a validation, has failed or repeated its call after its work had "
                 + "committed, and that work stays. Check the result within the step"));
     }
 
     void warnOfMissingConfirm(StepMethod step) {
         if (!isReviewed(step)) {
-            jta.doubtPolicy().warn(DoubtfulWork.EMPTY_ACTIONS, DoubtPolicy.Refusal.NEVER, "the TCC step " + step.name + " runs "
+            jta.doubtPolicy().warn(DoubtfulWork.EMPTY_ACTIONS, "the TCC step " + step.name + " runs "
                     + "without a transaction, so nothing calls its confirm. Call it within @Transactional");
         }
     }

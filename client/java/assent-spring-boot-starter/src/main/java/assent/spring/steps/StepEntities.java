@@ -2,7 +2,6 @@ package assent.spring.steps;
 
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
-import assent.jta.internal.DoubtPolicy;
 import assent.spring.EntityManagers;
 import assent.spring.FailureObserver;
 import jakarta.persistence.Entity;
@@ -184,7 +183,7 @@ final class StepEntities {
                                         + "change is lost. Load the entity by its id"));
                         Field lost = associations.findLostChange();
                         if (lost != null) {
-                            jta.doubtPolicy().warn(DoubtfulWork.CACHES, DoubtPolicy.Refusal.NEVER, "the caller of the step "
+                            jta.doubtPolicy().warn(DoubtfulWork.CACHES, "the caller of the step "
                                     + step.name + " has changed " + lost + " through its result. That entity is detached, so the "
                                     + "change is lost. Load the entity by its id, or save it");
                         }

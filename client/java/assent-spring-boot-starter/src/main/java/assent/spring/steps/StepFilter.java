@@ -3,7 +3,6 @@ package assent.spring.steps;
 import assent.client.Call;
 import assent.client.Guard;
 import assent.jta.DoubtfulWork;
-import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.spring.web.CallbackRequests;
 import jakarta.servlet.Filter;
 import jakarta.servlet.FilterChain;
@@ -83,7 +82,7 @@ final class StepFilter implements Filter, Ordered {
         }
         try {
             if (StepRunner.HAS_WEB) {
-                CallbackRequests.watchReads(() -> runner.jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, Refusal.NEVER, "a callback "
+                CallbackRequests.watchReads(() -> runner.jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, "a callback "
                         + "of the step " + name + " reads the HTTP request, which is the cluster's and not that of its step. "
                         + "Pass the value as an argument, or declare a StepContext bean"));
             }
