@@ -56,11 +56,11 @@ final class AtCheck {
     /** Call it after the votes. It throws if a doubt is to be refused. */
     void verify(AssentJta jta, List<Branch> branches, Children children) throws SQLException {
         List<Pool.Lease> leases = branches.stream().map(branch -> branch.lease).filter(lease -> lease != null).toList();
-        boolean isConfirmed = leases.stream().anyMatch(Pool.Lease::hasVotedAsAt);
+        boolean isConfirmed = leases.stream().anyMatch(lease -> lease.ballot().hasVotedAsAt());
         boolean isAt = isConfirmed || leases.stream().anyMatch(lease -> lease.tables().hasCalledAt());
         for (Pool.Lease lease : leases) {
             TableWatch tables = lease.tables();
-            if (lease.hasVotedAsAt() || tables.hasCalledAt() || isAt && lease.detectMysqlAt()) {
+            if (lease.ballot().hasVotedAsAt() || tables.hasCalledAt() || isAt && lease.detectMysqlAt()) {
                 tables.checkNotifications("an AT branch");
             } else if (tables.hasChangedRows()) {
                 work.writes++;

@@ -109,7 +109,7 @@ final class Branch {
 
     /** Whether the leader could find out how it has ended. */
     boolean hasEvidence() {
-        return !application && !id.isLocal() && lease != null && !lease.evidence().isEmpty();
+        return !application && !id.isLocal() && lease != null && !lease.ballot().evidence().isEmpty();
     }
 
     /** Locks must outlast the work that they protect, and a broker's messages must not overtake the rows. */

@@ -422,8 +422,8 @@ final class Completion {
                 throw nested ? new AssentException("UNSUPPORTED", reason, null) : new IllegalStateException(reason);
             }
             if (branch.lease != null && !branch.application) {
-                branch.lease.verifyDatabase();
-                branch.lease.writeGuardRow(xid, branch.id.bqual());
+                branch.lease.ballot().verifyDatabase();
+                branch.lease.ballot().writeGuardRow(xid, branch.id.bqual());
             }
         }
         for (Branch branch : branches) {
@@ -468,7 +468,7 @@ final class Completion {
             if (branch.application) {
                 plan.put("retryBaseMs", APPLICATION_RETRY_MS);
             } else if (branch.lease != null) {
-                plan.put("payload", branch.lease.evidence());
+                plan.put("payload", branch.lease.ballot().evidence());
             }
             plans.add(plan);
         }

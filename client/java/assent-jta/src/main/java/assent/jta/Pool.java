@@ -6,7 +6,6 @@ import assent.client.internal.RollbackWarnings;
 import assent.client.internal.XaTransaction;
 import assent.jta.internal.BulkInserts;
 import assent.jta.internal.Jdbc;
-import assent.jta.internal.ServerWrites;
 import assent.jta.internal.StatementWatch;
 import io.agroal.pool.ConnectionHandler;
 import io.agroal.pool.wrapper.ConnectionWrapper;
@@ -14,12 +13,9 @@ import jakarta.transaction.SystemException;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
-import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
-import java.util.HashMap;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.regex.Pattern;
 import javax.sql.XADataSource;
@@ -29,21 +25,6 @@ import javax.transaction.xa.XAException;
 final class Pool {
     enum Vote { WROTE, READ, READ_SERIALIZABLE }
 
-    /** A write to a foreign table gets no transaction id; only its lock shows it. */
-    private static final String WROTE_FOREIGN = "case when pg_current_xact_id_if_assigned() is null "
-            + "and exists (select from pg_catalog.pg_foreign_table) then exists (select from pg_catalog.pg_locks "
-            + "join pg_catalog.pg_foreign_table on ftrelid = relation where pid = pg_backend_pid() "
-            + "and mode not in ('AccessShareLock', 'RowShareLock')) end";
-    private static final String SETTINGS = "select current_setting('search_path'), current_setting('role'), "
-            + "current_setting('assent_at.xid', true) <> ''";
-    private static final String VOTE = SETTINGS + ", pg_current_xact_id_if_assigned()::text, "
-            + "current_setting('transaction_isolation'), " + WROTE_FOREIGN + ", current_user, current_database()";
-    private static final String NEW_ID = "select pg_current_xact_id()::text where not pg_is_in_recovery()";
-    /** Deferred constraints may wait for locks, which the timeout can end only before the commit. */
-    private static final String CHECK_CONSTRAINTS = "set constraints all immediate; ";
-    /** A read-only transaction refuses the insert although it has no rows; the savepoint keeps that transaction alive. */
-    private static final String GUARDED_VOTE = "savepoint assent_vote; with guard as (insert into %s"
-            + " (xid, branch, state, token) select ?, ?, 1, 0 where pg_current_xact_id_if_assigned() is not null) ";
     private static final Map<Integer, String> ISOLATIONS = Map.of(
             Connection.TRANSACTION_READ_UNCOMMITTED, "read uncommitted", Connection.TRANSACTION_READ_COMMITTED, "read committed",
             Connection.TRANSACTION_REPEATABLE_READ, "repeatable read", Connection.TRANSACTION_SERIALIZABLE, "serializable");
@@ -57,30 +38,22 @@ final class Pool {
     private static final int MYSQL_LOCK_TIMEOUT = 1205;
     /** PostgreSQL reports it after {@code lock_timeout}, and for {@code NOWAIT}. */
     private static final String LOCK_NOT_AVAILABLE = "55P03";
-    private static final String NO_PRIVILEGE = "42501";
-    /** MariaDB and MySQL: no such table, no privilege on it. */
-    private static final Set<Integer> NO_GUARD_TABLE = Set.of(1146, 1142);
     /** From here to Hibernate, through its provider for tenants. */
     private static final int PROVIDER_FRAMES = 20;
 
     private final AssentJta jta;
     private final Resource resource;
     private final XADataSource target;
-    private final RoleCheck roleCheck;
-    private final IdentityCheck identityCheck;
+    private final VoteQueries voteQueries;
     private final AtomicBoolean warnedOfBatch = new AtomicBoolean();
     private final AtomicBoolean warnedOfDriver = new AtomicBoolean();
     private final AtomicBoolean warnedOfSavepoint = new AtomicBoolean();
-    private final GuardTables guardTables = new GuardTables();
-    /** Each refusal of {@link #GUARDED_VOTE} is an error in the database's log, so a pool causes only the first. */
-    private volatile boolean metRefusal;
 
     Pool(AssentJta jta, Resource resource, XADataSource target) {
         this.jta = jta;
         this.resource = resource;
         this.target = target;
-        this.identityCheck = new IdentityCheck(resource);
-        this.roleCheck = new RoleCheck(resource);
+        this.voteQueries = new VoteQueries(resource);
         resource.catalog = new Catalog(target);
     }
 
@@ -135,17 +108,14 @@ final class Pool {
         private final UnlockedReads unlockedReads;
         /** Null unless the branch is at MariaDB or MySQL. */
         private final WriteWatch writeWatch;
-        private final Map<String, String> evidence = new HashMap<>();
+        private final VoteQueries.Ballot ballot;
         private Branch branch;
         private Savepoints savepoints;
         /** The application's connection that has chosen the current schema or catalog, or null. */
         private Connection schemaHandle;
         private boolean hadSchema;
         private boolean mayMissTenant = true;
-        private String role;
-        private boolean votedAsAt;
         private boolean hasHiddenWrite;
-        private String database;
         /** The application's statements have ended, and any further ones are this library's. */
         private boolean voting;
         /** PostgreSQL: the application has had the driver's objects. The session forgets that when it is released. */
@@ -159,6 +129,7 @@ final class Pool {
             this.connection = handler.rawConnection();
             this.session = Session.of(connection);
             this.fence = new Fence(session);
+            this.ballot = voteQueries.createBallot(session, connection, fence);
             this.writeWatch = session.isMysql() ? new WriteWatch(session) : null;
             this.tables = new TableWatch(jta, session, transaction, resource, writeWatch);
             this.stepChecks = new StepChecks(jta, session, tables, transaction, resource);
@@ -542,48 +513,10 @@ final class Pool {
                 return onlyRead ? Vote.READ : Vote.WROTE;
             }
             if (transaction.completion.branches().size() == 1 && !transaction.completion.spansServices()) {
-                boolean needsEvidence = transaction.completion.isKnown();
-                try (PreparedStatement statement = prepareVote(needsEvidence ? VOTE : SETTINGS)) {
-                    if (!needsEvidence) {
-                        runVote(statement);
-                    } else if (readVote(statement) == Vote.WROTE && evidence.isEmpty()) { // only to foreign tables
-                        assignTransactionId();
-                    }
-                    return Vote.WROTE; // it commits in one phase even if it only read
-                }
+                ballot.askOnlyBranch(transaction.completion.isKnown());
+                return Vote.WROTE; // it commits in one phase even if it only read
             }
-            String table = guard && !metRefusal ? guardTables.find(session, connection, role) : null;
-            if (table != null) {
-                try (PreparedStatement statement = prepareVote(GUARDED_VOTE.formatted(table) + VOTE)) {
-                    statement.setString(1, xid);
-                    statement.setString(2, name);
-                    Vote vote = readVote(statement);
-                    if (evidence.containsKey("transaction")) {
-                        evidence.put("guard", GuardTables.nameForLeader(session, table));
-                    }
-                    return vote;
-                } catch (SQLException e) {
-                    if (!ServerWrites.READ_ONLY_TRANSACTION.equals(e.getSQLState()) && !NO_PRIVILEGE.equals(e.getSQLState())) {
-                        guardTables.expire();
-                        throw e;
-                    }
-                    metRefusal = true;
-                    guardTables.expire();
-                    // pgjdbc's autosave may have done it; after any other failure the vote fails
-                    runQuietly(() -> session.execute("rollback to savepoint assent_vote"));
-                }
-            }
-            try (PreparedStatement statement = prepareVote(VOTE)) {
-                return readVote(statement);
-            }
-        }
-
-        private void assignTransactionId() throws SQLException {
-            try (PreparedStatement statement = session.driver.prepareStatement(NEW_ID)) {
-                for (ResultSet row = session.run(statement, statement::executeQuery); row.next();) {
-                    evidence.put("transaction", row.getString(1));
-                }
-            }
+            return ballot.ask(guard, xid, name);
         }
 
         private void noteUnsentBatch() throws SQLException {
@@ -593,15 +526,6 @@ final class Pool {
                 throw new SQLException(reason, "25000");
             } else if (!warnedOfBatch.getAndSet(true)) {
                 AssentJta.LOG.log(Level.WARNING, "Set assent.strict=true to refuse this: {0}", reason);
-            }
-        }
-
-        /** After the vote: throws unless the cluster could finish this branch if the process died. */
-        void verifyDatabase() throws SQLException {
-            if (session.isPostgresql()) {
-                roleCheck.verify(resource.registration(), connection, role, database);
-            } else if (session.isMysql()) {
-                identityCheck.verify(resource.registration(), connection, session.initialCatalog());
             }
         }
 
@@ -633,38 +557,11 @@ final class Pool {
             return fence.isLost();
         }
 
-        /** The row commits with the branch, and so proves its outcome to the leader even after a failover. */
-        void writeGuardRow(String xid, String name) throws SQLException {
-            String table = evidence.containsKey("guard") ? null : guardTables.find(session, connection, role);
-            if (table == null) {
-                return;
-            }
-            try (PreparedStatement statement = connection.prepareStatement(
-                    "insert into " + table + " (xid, branch, state, token) values (?, ?, 1, 0)")) {
-                statement.setString(1, xid);
-                statement.setString(2, name);
-                statement.executeUpdate();
-                evidence.put("guard", GuardTables.nameForLeader(session, table));
-            } catch (SQLException e) {
-                if (session.isPostgresql() || !NO_GUARD_TABLE.contains(e.getErrorCode())) {
-                    guardTables.expire();
-                    throw e;
-                }
-                guardTables.recordAbsence();
-            }
+        VoteQueries.Ballot ballot() {
+            return ballot;
         }
 
-        /** The payload from which the leader learns how a branch ended that its database no longer knows. */
-        Map<String, String> evidence() {
-            return evidence;
-        }
-
-        /** PostgreSQL: whether the application has made it a branch in AT mode. */
-        boolean hasVotedAsAt() {
-            return votedAsAt;
-        }
-
-        /** The same for MariaDB and MySQL, at the cost of a round trip. */
+        /** MariaDB and MySQL: whether the application has made it a branch in AT mode. It costs a round trip. */
         boolean detectMysqlAt() throws SQLException {
             try (PreparedStatement statement = session.isMysql()
                     ? session.driver.prepareStatement("select 1 from dual where @assent_at_xid is not null") : null) {
@@ -716,36 +613,6 @@ final class Pool {
                 discard(handler);
             }
             runQuietly(handler::transactionEnd);
-        }
-
-        private PreparedStatement prepareVote(String sql) throws SQLException {
-            return session.driver.prepareStatement(fence.takeRemoval() + CHECK_CONSTRAINTS + sql);
-        }
-
-        private ResultSet runVote(PreparedStatement statement) throws SQLException {
-            try {
-                session.run(statement, statement::execute);
-            } catch (SQLException e) {
-                throw !fence.detectLoss(e) ? e : new SQLException("the application has ended the local transaction at "
-                        + resource.name(), Session.INVALID_TRANSACTION_TERMINATION, e);
-            }
-            ResultSet row = Fence.findRows(statement);
-            row.next();
-            session.recordSettings(row.getString(1), row.getString(2));
-            votedAsAt = row.getBoolean(3);
-            return row;
-        }
-
-        private Vote readVote(PreparedStatement statement) throws SQLException {
-            ResultSet row = runVote(statement);
-            role = row.getString(7);
-            database = row.getString(8);
-            if (row.getString(4) != null) {
-                evidence.put("transaction", row.getString(4));
-            } else if (!row.getBoolean(6)) {
-                return row.getString(5).equals("serializable") ? Vote.READ_SERIALIZABLE : Vote.READ;
-            }
-            return Vote.WROTE;
         }
 
         private String composeIsolationSql(int level) throws SQLException {
