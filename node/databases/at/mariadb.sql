@@ -186,6 +186,9 @@ begin
     if ifnull(x, '') = '' or ifnull(b, '') = '' then
         signal sqlstate 'ZA004' set message_text = 'the name of the transaction or of its branch is missing';
     end if;
+    if x not like binary 'assent:%' then
+        signal sqlstate 'ZA004' set message_text = 'pass the preparedId of the branch, which begins with "assent:", and not the xid';
+    end if;
     if s in (1, 2) then
         signal sqlstate 'ZA001' set message_text = said;
     end if;
@@ -291,7 +294,8 @@ begin
         call assent_at_discount_reads(earlier);
     end if;
     insert into assent_at_branch (xid, branch, state, token, owner, update_time)
-        values (nullif(@assent_at_xid, ''), nullif(@assent_at_branch, ''), 1, ifnull(token, 0), session_user(), utc_timestamp(6));
+        values (if(@assent_at_xid like binary 'assent:%', @assent_at_xid, null), nullif(@assent_at_branch, ''), 1,
+                ifnull(token, 0), session_user(), utc_timestamp(6));
     if earlier > 0 then
         call assent_at_assess_earlier_work(earlier);
     elseif @assent_at_saved then

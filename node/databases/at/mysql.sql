@@ -56,7 +56,7 @@ begin
         call assent_at_count_engines(earlier);
     end if;
     insert into assent_at_branch (xid, branch, state, token, owner, update_time)
-        values (nullif(x, ''), nullif(b, ''), 1, ifnull(token, 0), session_user(), utc_timestamp(6));
+        values (if(x like binary 'assent:%', x, null), nullif(b, ''), 1, ifnull(token, 0), session_user(), utc_timestamp(6));
     set @assent_at_xid = x, @assent_at_branch = b, @assent_at_turns = null, @assent_at_second = null, @assent_at_checked = false,
         @assent_at_saved = @assent_at_managed is null, @assent_at_open_ended = false;
     if earlier > 0 then

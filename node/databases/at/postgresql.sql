@@ -166,6 +166,9 @@ begin
     if coalesce(xid, '') = '' or coalesce(branch, '') = '' then
         raise exception 'the name of the transaction or of its branch is missing' using errcode = 'ZA004';
     end if;
+    if not starts_with(xid, 'assent:') then
+        raise exception 'pass the preparedId of the branch, which begins with "assent:", and not the xid' using errcode = 'ZA004';
+    end if;
     if coalesce(current_setting('assent_at.xid', true), '') not in ('', xid) then
         raise exception 'this transaction is a branch of % already', current_setting('assent_at.xid')
             using errcode = 'ZA004';
@@ -221,7 +224,7 @@ begin
     end if;
     insert into assent_at.branch (xid, branch, state, token, calls)
         values (coalesce(xid, ''), coalesce(branch, ''), 1, coalesce(token, 0), case when late then -1 else 1 end) on conflict do nothing;
-    if not found or (xid operator(pg_catalog.<>) '' and branch operator(pg_catalog.<>) '') is not true
+    if not found or (pg_catalog.starts_with(xid, 'assent:') and branch operator(pg_catalog.<>) '') is not true
        or coalesce(nullif(pg_catalog.current_setting('assent_at.xid', true), ''), xid) operator(pg_catalog.<>) xid then
         perform assent_at.cannot_begin(xid, branch);
     end if;

@@ -210,13 +210,14 @@ static void installs_again_at_any_time(void **state)
     void *conn = *state;
     at_accounts(conn);
     const char *before = at_table(conn, "acc");
-    at_begin(conn, "x:install");
+    at_begin(conn, "assent:install");
     at_do(conn, "update acc set v = 1 where id < 4");
     at_do(conn, "commit");
     at_install(conn);
     at_enrol(conn, "acc");
     assert_string_equal(at_do(conn, at_texts->verify), "");
-    assert_string_equal(at_call(conn, at_texts->restore, "x:install", "b", NULL), "x:install|b|DONE\n");
+    assert_string_equal(at_call(conn, at_texts->restore, "assent:install", "b", NULL),
+                        "assent:install|b|DONE\n");
     assert_string_equal(at_table(conn, "acc"), before);
 }
 
@@ -247,7 +248,7 @@ static void every_change_is_taken_back(void **state)
     at_accounts(conn);
     for (size_t i = 0; i < sizeof work / sizeof work[0]; i++) {
         char xid[32], text[256], *rest = text, *one;
-        snprintf(xid, sizeof xid, "x:work-%zu", i);
+        snprintf(xid, sizeof xid, "assent:work-%zu", i);
         snprintf(text, sizeof text, "%s", work[i]);
         const char *before = at_table(conn, "acc");
         at_begin(conn, xid);
@@ -270,13 +271,13 @@ static void many_rows_are_taken_back(void **state)
     at_do(conn, "insert into many select a.id * 100 + b.id * 10 + c.id, a.id * 100 + b.id * 10 + c.id "
                 "from acc a, acc b, acc c where a.id < 10 and b.id < 10 and c.id < 10");
     const char *before = at_table(conn, "many");
-    at_begin(conn, "x:many");
+    at_begin(conn, "assent:many");
     at_do(conn, "update many set v = v + 10000");
     at_do(conn, "update many set v = 20000 - v where id < 500");
     at_do(conn, "delete from many where id > 700");
     at_do(conn, "insert into many select id + 5000, id from many");
     at_do(conn, "commit");
-    at_call(conn, at_texts->restore, "x:many", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:many", "b", NULL);
     assert_string_equal(at_table(conn, "many"), before);
 }
 
@@ -290,14 +291,14 @@ static void names_of_columns_do_not_matter(void **state)
     at_do(conn,
           "insert into named (t, v, w, old, new) values (1, 2, 3, 4, 5), (2, 3, 4, 5, 6), (3, 4, 5, 6, 7)");
     const char *before = at_table(conn, "named");
-    at_begin(conn, "x:named");
+    at_begin(conn, "assent:named");
     at_do(conn, "update named set v = 0, w = null, old = 7, new = 8, xid = 9, k = 1 where t < 3");
     at_do(conn, "update named set t = 9 where t = 2");
     at_do(conn, "delete from named where t = 3");
     at_do(conn, "insert into named (t, r) values (10, 1)");
     at_do(conn, "commit");
     at_fails(conn, "update named set v = 1 where t = 1", "55P03");
-    at_call(conn, at_texts->restore, "x:named", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:named", "b", NULL);
     assert_string_equal(at_table(conn, "named"), before);
     at_do(conn, "update named set v = 1");
 }
@@ -309,21 +310,22 @@ static void a_commit_frees_the_rows(void **state)
     at_accounts(conn);
     for (int i = 1; i <= 3; i++) {
         char xid[32], sql[64];
-        snprintf(xid, sizeof xid, "x:clear-%d", i);
+        snprintf(xid, sizeof xid, "assent:clear-%d", i);
         snprintf(sql, sizeof sql, "update acc set v = %d where id = %d", i, i);
         at_begin(conn, xid);
         at_do(conn, sql);
         at_do(conn, "commit");
     }
-    assert_non_null(strstr(at_fails(conn, "update acc set v = 0 where id = 2", "55P03"), "x:clear-2"));
-    snprintf(list, sizeof list, "[[\"x:clear-1\", \"b\"], [\"x:clear-2\", \"b\"], [\"x:never\", \"b\"]]");
+    assert_non_null(strstr(at_fails(conn, "update acc set v = 0 where id = 2", "55P03"), "assent:clear-2"));
+    snprintf(list, sizeof list,
+             "[[\"assent:clear-1\", \"b\"], [\"assent:clear-2\", \"b\"], [\"assent:never\", \"b\"]]");
     for (int i = 0; i < 2; i++) /* also when it is repeated */
         assert_string_equal(at_call(conn, at_texts->clear, list, NULL, NULL),
-                            "x:clear-1|b|DONE\nx:clear-2|b|DONE\nx:never|b|NO_TRACE\n");
+                            "assent:clear-1|b|DONE\nassent:clear-2|b|DONE\nassent:never|b|NO_TRACE\n");
     at_do(conn, "update acc set v = 0 where id < 3");
     at_fails(conn, "update acc set v = 0 where id = 3", "55P03");
     assert_string_equal(at_call(conn, at_texts->clear, "[]", NULL, NULL), "");
-    at_call(conn, at_texts->clear, "[[\"x:clear-3\", \"b\"]]", NULL, NULL);
+    at_call(conn, at_texts->clear, "[[\"assent:clear-3\", \"b\"]]", NULL, NULL);
 }
 
 static void calls_may_be_empty_repeated_and_late(void **state)
@@ -332,35 +334,37 @@ static void calls_may_be_empty_repeated_and_late(void **state)
     at_accounts(conn);
     /* rolled back before it began */
     for (int i = 0; i < 2; i++)
-        assert_string_equal(at_call(conn, at_texts->restore, "x:late", "b", NULL), "x:late|b|DONE\n");
+        assert_string_equal(at_call(conn, at_texts->restore, "assent:late", "b", NULL),
+                            "assent:late|b|DONE\n");
     at_do(conn, "begin");
-    at_call_fails(conn, at_db->begin, "x:late", "b", "1", "ZA002");
+    at_call_fails(conn, at_db->begin, "assent:late", "b", "1", "ZA002");
     at_do(conn, "rollback");
     /* committed without it */
-    at_call(conn, at_texts->clear, "[[\"x:barred\", \"b\"]]", NULL, NULL);
+    at_call(conn, at_texts->clear, "[[\"assent:barred\", \"b\"]]", NULL, NULL);
     at_do(conn, "begin");
-    at_call_fails(conn, at_db->begin, "x:barred", "b", "1", "ZA002");
+    at_call_fails(conn, at_db->begin, "assent:barred", "b", "1", "ZA002");
     at_do(conn, "rollback");
     /* the first phase is repeated */
-    at_begin(conn, "x:again");
+    at_begin(conn, "assent:again");
     at_do(conn, "update acc set v = 1 where id = 1");
     at_do(conn, "commit");
     at_do(conn, "begin");
-    at_call_fails(conn, at_db->begin, "x:again", "b", "1", "ZA001");
+    at_call_fails(conn, at_db->begin, "assent:again", "b", "1", "ZA001");
     at_do(conn, "rollback");
     /* decided one way, asked the other way */
-    at_call(conn, at_texts->clear, "[[\"x:again\", \"b\"]]", NULL, NULL);
-    assert_string_equal(at_call(conn, at_texts->restore, "x:again", "b", NULL), "x:again|b|COMMITTED\n");
+    at_call(conn, at_texts->clear, "[[\"assent:again\", \"b\"]]", NULL, NULL);
+    assert_string_equal(at_call(conn, at_texts->restore, "assent:again", "b", NULL),
+                        "assent:again|b|COMMITTED\n");
     assert_string_equal(at_do(conn, "select v from acc where id = 1"), "1\n");
-    at_begin(conn, "x:other");
+    at_begin(conn, "assent:other");
     at_do(conn, "update acc set v = 2 where id = 1");
     at_do(conn, "commit");
-    at_call(conn, at_texts->restore, "x:other", "b", NULL);
-    assert_string_equal(at_call(conn, at_texts->clear, "[[\"x:other\", \"b\"]]", NULL, NULL),
-                        "x:other|b|ROLLED_BACK\n");
+    at_call(conn, at_texts->restore, "assent:other", "b", NULL);
+    assert_string_equal(at_call(conn, at_texts->clear, "[[\"assent:other\", \"b\"]]", NULL, NULL),
+                        "assent:other|b|ROLLED_BACK\n");
     /* a first phase that rolls back leaves nothing, and may come again */
     for (int i = 0; i < 2; i++) {
-        at_begin(conn, "x:try");
+        at_begin(conn, "assent:try");
         at_do(conn, "update acc set v = 3 where id = 1");
         at_do(conn, "rollback");
     }
@@ -372,7 +376,7 @@ static void the_next_transaction_of_a_session_belongs_to_no_branch(void **state)
 {
     void *conn = *state;
     at_accounts(conn);
-    at_begin(conn, "x:pool");
+    at_begin(conn, "assent:pool");
     at_do(conn, "update acc set v = 1 where id = 1");
     at_do(conn, "commit");
     at_do(conn, "update acc set v = 2 where id = 2");
@@ -383,7 +387,7 @@ static void the_next_transaction_of_a_session_belongs_to_no_branch(void **state)
     at_do(conn, "begin");
     at_do(conn, "update acc set v = 3 where id = 3");
     at_do(conn, "commit");
-    at_call(conn, at_texts->restore, "x:pool", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:pool", "b", NULL);
     assert_string_equal(at_do(conn, "select v from acc where id < 4 order by id"), "100\n2\n3\n");
 }
 
@@ -392,17 +396,17 @@ static void branches_of_one_transaction_share_rows(void **state)
     void *conn = *state;
     at_accounts(conn);
     const char *before = at_table(conn, "acc");
-    at_begin(conn, "x:two");
+    at_begin(conn, "assent:two");
     at_do(conn, "update acc set v = 1 where id < 3");
     at_do(conn, "commit");
     at_do(conn, "begin");
-    at_call(conn, at_db->begin, "x:two:c", "", "0"); /* the whole name at once */
+    at_call(conn, at_db->begin, "assent:two:c", "", "0"); /* the whole name at once */
     at_do(conn, "update acc set v = 2 where id < 5");
     at_do(conn, "commit");
-    assert_non_null(strstr(at_call(conn, at_texts->scan, "10", NULL, NULL), "x:two:c|"));
-    assert_string_equal(at_call(conn, at_texts->restore, "x:two", "b", NULL), "x:two|b|DONE\n");
+    assert_non_null(strstr(at_call(conn, at_texts->scan, "10", NULL, NULL), "assent:two:c|"));
+    assert_string_equal(at_call(conn, at_texts->restore, "assent:two", "b", NULL), "assent:two|b|DONE\n");
     assert_string_equal(at_table(conn, "acc"), before);
-    assert_string_equal(at_call(conn, at_texts->restore, "x:two", "c", NULL), "x:two|c|DONE\n");
+    assert_string_equal(at_call(conn, at_texts->restore, "assent:two", "c", NULL), "assent:two|c|DONE\n");
     assert_string_equal(at_table(conn, "acc"), before);
     assert_string_equal(at_call(conn, at_texts->scan, "10", NULL, NULL), "");
 }
@@ -412,7 +416,7 @@ static void a_dirty_write_is_named_and_nothing_is_restored(void **state)
     void *conn = *state;
     at_accounts(conn);
     const char *before = at_table(conn, "acc");
-    at_begin(conn, "x:dirty");
+    at_begin(conn, "assent:dirty");
     at_do(conn, "update acc set v = v - 1 where id < 6");
     at_do(conn, "commit");
     void *intruder = at_db->connect();
@@ -420,7 +424,7 @@ static void a_dirty_write_is_named_and_nothing_is_restored(void **state)
     at_do(intruder, "update acc set v = 77 where id = 4");
     at_db->disconnect(intruder);
     const char *dirty = at_table(conn, "acc");
-    const char *said = at_call_fails(conn, at_texts->restore, "x:dirty", "b", NULL, "ZA003");
+    const char *said = at_call_fails(conn, at_texts->restore, "assent:dirty", "b", NULL, "ZA003");
     assert_non_null(strstr(said, "4"));
     assert_non_null(strstr(said, "acc"));
     assert_string_equal(at_table(conn, "acc"), dirty);
@@ -429,7 +433,7 @@ static void a_dirty_write_is_named_and_nothing_is_restored(void **state)
     at_do(intruder, at_db->intrude);
     at_do(intruder, "update acc set v = 99 where id = 4"); /* an operator puts it right */
     at_db->disconnect(intruder);
-    at_call(conn, at_texts->restore, "x:dirty", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:dirty", "b", NULL);
     assert_string_equal(at_table(conn, "acc"), before);
 }
 
@@ -462,6 +466,12 @@ static void what_cannot_be_covered_is_refused(void **state)
     at_do(conn, "begin");
     at_call_fails(conn, at_db->begin, "", "", "1", "ZA004");
     at_do(conn, "rollback");
+    at_do(conn, "begin");
+    assert_non_null(strstr(at_call_fails(conn, at_db->begin, "order:7", "b", "1", "ZA004"), "preparedId"));
+    at_do(conn, "rollback");
+    at_do(conn, "begin");
+    assert_non_null(strstr(at_call_fails(conn, at_db->begin, "order:7:b", "", "1", "ZA004"), "preparedId"));
+    at_do(conn, "rollback");
 }
 
 static void a_table_is_dropped_when_nobody_needs_it(void **state)
@@ -469,15 +479,15 @@ static void a_table_is_dropped_when_nobody_needs_it(void **state)
     void *conn = *state;
     at_do(conn, "create table gone (id int primary key, v int)");
     at_enrol(conn, "gone");
-    at_begin(conn, "x:gone");
+    at_begin(conn, "assent:gone");
     at_do(conn, "insert into gone values (1, 1)");
     at_do(conn, "commit");
     at_call_fails(conn, at_texts->drop, "gone", NULL, NULL, "55P03");
-    at_call(conn, at_texts->clear, "[[\"x:gone\", \"b\"]]", NULL, NULL);
+    at_call(conn, at_texts->clear, "[[\"assent:gone\", \"b\"]]", NULL, NULL);
     at_drop(conn, "gone");
     at_accounts(conn);
-    AT_BRANCH(conn, "x:after", "b", "update gone set v = 2", "update acc set v = 0 where id = 1");
-    at_call(conn, at_texts->restore, "x:after", "b", NULL);
+    AT_BRANCH(conn, "assent:after", "b", "update gone set v = 2", "update acc set v = 0 where id = 1");
+    at_call(conn, at_texts->restore, "assent:after", "b", NULL);
     assert_string_equal(at_do(conn, "select v from gone"), "2\n");
     at_do(conn, "drop table gone");
     assert_string_equal(at_do(conn, at_texts->verify), "");
@@ -489,22 +499,22 @@ static void an_altered_table_is_not_restored_blindly(void **state)
     at_do(conn, "create table altered (id int primary key, v int)");
     at_enrol(conn, "altered");
     at_do(conn, "insert into altered values (1, 1)");
-    at_begin(conn, "x:altered");
+    at_begin(conn, "assent:altered");
     at_do(conn, "update altered set v = 2");
     at_do(conn, "commit");
     at_do(conn, "alter table altered rename column v to u");
-    assert_non_null(strstr(at_do(conn, at_texts->verify), "x:altered"));
+    assert_non_null(strstr(at_do(conn, at_texts->verify), "assent:altered"));
     assert_non_null(
-        strstr(at_call_fails(conn, at_texts->restore, "x:altered", "b", NULL, "ZA004"), "altered"));
+        strstr(at_call_fails(conn, at_texts->restore, "assent:altered", "b", NULL, "ZA004"), "altered"));
     at_do(conn, "alter table altered rename column u to v");
-    at_call(conn, at_texts->restore, "x:altered", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:altered", "b", NULL);
     assert_string_equal(at_do(conn, "select * from altered"), "1|1\n");
     at_do(conn, "alter table altered add column w int");
     at_enrol(conn, "altered");
-    at_begin(conn, "x:altered-2");
+    at_begin(conn, "assent:altered-2");
     at_do(conn, "update altered set w = 2");
     at_do(conn, "commit");
-    at_call(conn, at_texts->restore, "x:altered-2", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:altered-2", "b", NULL);
     assert_string_equal(at_do(conn, "select * from altered"), "1|1|(null)\n");
     assert_string_equal(at_do(conn, at_texts->verify), "");
 }

@@ -32,7 +32,7 @@ struct at_db {
     void (*ask)(void *conn, const char *sql, const char *const *args, unsigned n, struct at_reply *reply);
     const char *begin;      /* as applications call it: (xid, branch, token) */
     const char *waiting;    /* how many transactions wait for a lock */
-    const char *intrude;    /* lets the session change held rows of 'x:dirty', as nothing should */
+    const char *intrude;    /* lets the session change held rows of 'assent:dirty', as nothing should */
     const char *repeatable; /* begin a transaction that reads from one snapshot */
     const char *seata;      /* the session is one of a service with Seata's client */
     const char *older; /* gives table acc, the first one enrolled, a trigger that knows no such sessions */

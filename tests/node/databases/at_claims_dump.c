@@ -11,14 +11,15 @@ static void check_copy(void *copy, bool has_routines, const char *before, const 
     if (!has_routines)
         at_upgrade(copy);
     assert_string_equal(at_do(copy, at_texts->verify), "");
-    AT_BRANCH(copy, "x:dump-back", "c", "update dumped set v = v + 1 where id = 'anna'");
-    at_restore(copy, "x:dump-back");
-    assert_string_equal(at_call(copy, at_texts->clear, "[[\"x:dump-stays\", \"b\"]]", NULL, NULL),
-                        "x:dump-stays|b|DONE\n");
+    AT_BRANCH(copy, "assent:dump-back", "c", "update dumped set v = v + 1 where id = 'anna'");
+    at_restore(copy, "assent:dump-back");
+    assert_string_equal(at_call(copy, at_texts->clear, "[[\"assent:dump-stays\", \"b\"]]", NULL, NULL),
+                        "assent:dump-stays|b|DONE\n");
     assert_string_equal(at_table(copy, "dumped"), before);
     at_upgrade(copy);
-    AT_BRANCH(copy, "x:dump-later", "b", "update dumped set mood = 'glad'", "delete from dumped where v = 3");
-    at_restore(copy, "x:dump-later");
+    AT_BRANCH(copy, "assent:dump-later", "b", "update dumped set mood = 'glad'",
+              "delete from dumped where v = 3");
+    at_restore(copy, "assent:dump-later");
     assert_string_equal(at_table(copy, "dumped"), before);
 }
 
@@ -38,9 +39,9 @@ static void a_copy_works_as_the_original(void **state)
     at_do(conn, "insert into dumped values ('anna', 1, 'sad', 1), ('ben', 2, 'glad', 1)");
     at_trigger(conn, "dumped_version", "before update on dumped", AT_SET "new.version = old.version + 1");
     at_enrol(conn, "dumped");
-    AT_BRANCH(conn, "x:dump-stays", "b", "insert into dumped values ('cleo', 3, null, 1)");
+    AT_BRANCH(conn, "assent:dump-stays", "b", "insert into dumped values ('cleo', 3, null, 1)");
     const char *before = at_table(conn, "dumped");
-    AT_BRANCH(conn, "x:dump-back", "b", "update dumped set v = 9 where id = 'anna'",
+    AT_BRANCH(conn, "assent:dump-back", "b", "update dumped set v = 9 where id = 'anna'",
               "delete from dumped where id = 'ben'");
     const char *dumped = at_table(conn, "dumped");
     for (unsigned way = 0; way < 2; way++) {
@@ -49,8 +50,8 @@ static void a_copy_works_as_the_original(void **state)
         check_copy(copy, has_routines, before, dumped);
         at_db->disconnect(copy);
     }
-    at_restore(conn, "x:dump-back");
-    at_call(conn, at_texts->clear, "[[\"x:dump-stays\", \"b\"]]", NULL, NULL);
+    at_restore(conn, "assent:dump-back");
+    at_call(conn, at_texts->clear, "[[\"assent:dump-stays\", \"b\"]]", NULL, NULL);
 }
 
 int at_claims_dump_run(void)

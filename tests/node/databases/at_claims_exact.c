@@ -18,8 +18,8 @@ static void rows_that_triggers_write_are_removed(void **state)
     at_enrol(conn, "booked");
     at_enrol(conn, "journal");
     at_enrol(conn, "audit");
-    AT_BRANCH(conn, "x:journal", "b", "update booked set v = v - 25");
-    at_restore(conn, "x:journal");
+    AT_BRANCH(conn, "assent:journal", "b", "update booked set v = v - 25");
+    at_restore(conn, "assent:journal");
     assert_string_equal(at_table(conn, "booked"), "1|100\n2|90\n");
     assert_string_equal(at_table(conn, "journal"), "1|-10\n");
     assert_string_equal(at_table(conn, "audit"), "");
@@ -36,8 +36,9 @@ static void rows_that_triggers_create_and_delete_come_back(void **state)
     at_enrol(conn, "wallet");
     at_do(conn, "insert into customer values (1)");
     at_do(conn, "update wallet set v = 7");
-    AT_BRANCH(conn, "x:wallet", "b", "insert into customer values (2)", "delete from customer where id = 1");
-    at_restore(conn, "x:wallet");
+    AT_BRANCH(conn, "assent:wallet", "b", "insert into customer values (2)",
+              "delete from customer where id = 1");
+    at_restore(conn, "assent:wallet");
     assert_string_equal(at_table(conn, "customer"), "1\n");
     assert_string_equal(at_table(conn, "wallet"), "1|7\n");
 }
@@ -51,8 +52,8 @@ static void columns_that_triggers_set_come_back(void **state)
     at_enrol(conn, "stamped");
     at_trigger(conn, "first_version", "before insert on stamped", AT_SET "new.version = 1");
     at_upgrade(conn); /* as the node does when a rollback fails */
-    AT_BRANCH(conn, "x:stamped", "b", "update stamped set v = 1", "delete from stamped where id = 2");
-    at_restore(conn, "x:stamped");
+    AT_BRANCH(conn, "assent:stamped", "b", "update stamped set v = 1", "delete from stamped where id = 2");
+    at_restore(conn, "assent:stamped");
     assert_string_equal(at_table(conn, "stamped"), "1|100|5\n2|100|5\n");
     at_do(conn, "update stamped set v = 1 where id = 1");
     assert_string_equal(at_table(conn, "stamped"), "1|1|6\n2|100|5\n");
@@ -69,14 +70,14 @@ static void an_append_only_table_fails_the_rollback(void **state)
         AT_PG("raise exception 'append only'", "signal sqlstate '45000' set message_text = 'append only'"));
     at_enrol(conn, "ledger");
     at_accounts(conn);
-    AT_BRANCH(conn, "x:ledger", "b", "insert into ledger values (41, 25)",
+    AT_BRANCH(conn, "assent:ledger", "b", "insert into ledger values (41, 25)",
               "update acc set v = 75 where id = 1");
-    const char *said = at_call_fails(conn, at_texts->restore, "x:ledger", "b", NULL, "ZA003");
+    const char *said = at_call_fails(conn, at_texts->restore, "assent:ledger", "b", NULL, "ZA003");
     assert_non_null(strstr(said, "41"));
     assert_non_null(strstr(said, "of ledger cannot be restored: append only"));
     assert_string_equal(at_do(conn, "select v from acc where id = 1"), "75\n");
     at_do(conn, AT_PG("drop trigger keep_entries on ledger", "drop trigger keep_entries"));
-    at_restore(conn, "x:ledger");
+    at_restore(conn, "assent:ledger");
     assert_string_equal(at_table(conn, "ledger"), "");
     assert_string_equal(at_do(conn, "select v from acc where id = 1"), "100\n");
 }
@@ -93,10 +94,11 @@ static void triggers_that_never_rest_fail_the_rollback(void **state)
     at_trigger(conn, "to_ping", "after delete on pong", "update ping set n = n + 1");
     at_enrol(conn, "ping");
     at_enrol(conn, "pong");
-    AT_BRANCH(conn, "x:ping", "b", "update ping set n = 9");
-    assert_non_null(strstr(at_call_fails(conn, at_texts->restore, "x:ping", "b", NULL, "ZA003"), "trigger"));
+    AT_BRANCH(conn, "assent:ping", "b", "update ping set n = 9");
+    assert_non_null(
+        strstr(at_call_fails(conn, at_texts->restore, "assent:ping", "b", NULL, "ZA003"), "trigger"));
     assert_string_equal(at_table(conn, "ping"), "1|9\n");
-    at_call(conn, at_texts->clear, "[[\"x:ping\", \"b\"]]", NULL, NULL);
+    at_call(conn, at_texts->clear, "[[\"assent:ping\", \"b\"]]", NULL, NULL);
 }
 
 static void any_part_of_a_key_may_change(void **state)
@@ -105,10 +107,11 @@ static void any_part_of_a_key_may_change(void **state)
     at_do(conn, "create table line (a int, b int, v int, primary key (a, b))");
     at_enrol(conn, "line");
     at_do(conn, "insert into line values (1, 1, 1), (2, 2, 2)");
-    AT_BRANCH(conn, "x:line", "b", "update line set a = 5 where a = 1", "update line set b = 6 where a = 2");
+    AT_BRANCH(conn, "assent:line", "b", "update line set a = 5 where a = 1",
+              "update line set b = 6 where a = 2");
     at_fails(conn, "update line set v = 0 where a = 5", "55P03");
     at_fails(conn, "insert into line values (1, 1, 0)", "55P03");
-    at_restore(conn, "x:line");
+    at_restore(conn, "assent:line");
     assert_string_equal(at_table(conn, "line"), "1|1|1\n2|2|2\n");
 }
 
@@ -118,11 +121,11 @@ static void a_row_may_refer_to_itself(void **state)
     at_do(conn,
           "create table tree (id int primary key, up int not null, foreign key (up) references tree (id))");
     at_enrol(conn, "tree");
-    AT_BRANCH(conn, "x:tree", "b", "insert into tree values (1, 1), (2, 1)");
+    AT_BRANCH(conn, "assent:tree", "b", "insert into tree values (1, 1), (2, 1)");
     at_do(conn, "insert into tree values (3, 1)");
-    at_call_fails(conn, at_texts->restore, "x:tree", "b", NULL, "ZA003");
+    at_call_fails(conn, at_texts->restore, "assent:tree", "b", NULL, "ZA003");
     at_do(conn, "delete from tree where id = 3");
-    at_restore(conn, "x:tree");
+    at_restore(conn, "assent:tree");
     assert_string_equal(at_table(conn, "tree"), "");
     at_fails(conn, "insert into tree values (4, 5)", AT_PG("23503", "23000"));
 }
@@ -131,7 +134,7 @@ static void a_row_may_refer_to_itself(void **state)
 static void check_equal_keys(void *conn, const char *columns, const char *first, const char *second)
 {
     static unsigned round;
-    const char *xid = at_format("x:equal-%u", round++), *other = at_format("%s-other", xid);
+    const char *xid = at_format("assent:equal-%u", round++), *other = at_format("%s-other", xid);
     const char *retake = at_format("insert into equal values (%s, 2)", second);
     const char *move = at_format("update equal set k = %s", second);
     at_do(conn, at_format("create table equal (%s)", columns));

@@ -56,7 +56,7 @@ static void rows_come_back_after_columns_were_added(void **state)
 {
     void *conn = *state;
     create_table(conn, "grown");
-    AT_BRANCH(conn, "x:grown", "b", "update grown set v = v + 1 where id < 3",
+    AT_BRANCH(conn, "assent:grown", "b", "update grown set v = v + 1 where id < 3",
               "update grown set v = 0 where id = 1", "delete from grown where id = 3",
               "insert into grown values (5, 50, 'e')", "update grown set id = 9 where id = 2");
     at_do(conn,
@@ -65,7 +65,7 @@ static void rows_come_back_after_columns_were_added(void **state)
     at_do(conn, "alter table grown alter kind drop default");
     assert_null(strstr(at_do(conn, at_texts->verify), "by hand"));
     at_upgrade(conn);
-    at_restore(conn, "x:grown");
+    at_restore(conn, "assent:grown");
     assert_string_equal(at_do(conn, "select id, v, note, kind, more from grown order by id"),
                         "1|10|a,b|x, \"y\"|(null)\n2|20|(null)|x, \"y\"|(null)\n"
                         "3|30||x, \"y\"|(null)\n4|40|d|x, \"y\"|(null)\n");
@@ -76,24 +76,24 @@ static void a_deleted_row_gets_no_guessed_value(void **state)
 {
     void *conn = *state;
     create_table(conn, "filled");
-    AT_BRANCH(conn, "x:updated", "b", "update filled set v = 0 where id = 1");
-    AT_BRANCH(conn, "x:deleted", "b", "delete from filled where id = 2");
+    AT_BRANCH(conn, "assent:updated", "b", "update filled set v = 0 where id = 1");
+    AT_BRANCH(conn, "assent:deleted", "b", "delete from filled where id = 2");
     at_do(conn, "alter table filled add twice int");
     at_do(conn, "update filled set twice = 2 * v where id > 2");
     at_upgrade(conn);
-    at_restore(conn, "x:updated");
-    expect_text(fail_to_restore(conn, "x:deleted"), "by hand");
+    at_restore(conn, "assent:updated");
+    expect_text(fail_to_restore(conn, "assent:deleted"), "by hand");
     at_fails(conn, "insert into filled values (2, 20, null, 40)", "55P03");
 
-    at_call_fails(conn, at_texts->release, "x:updated:b", NULL, NULL, "ZA004");
+    at_call_fails(conn, at_texts->release, "assent:updated:b", NULL, NULL, "ZA004");
     for (int again = 0; again < 2; again++)
-        at_call(conn, at_texts->release, "x:deleted:b", NULL, NULL);
-    expect_text(at_do(conn, AT_PG("select old from assent_at.released where xid = 'x:deleted'",
-                                  "select old from assent_at_released where xid = 'x:deleted'")),
+        at_call(conn, at_texts->release, "assent:deleted:b", NULL, NULL);
+    expect_text(at_do(conn, AT_PG("select old from assent_at.released where xid = 'assent:deleted'",
+                                  "select old from assent_at_released where xid = 'assent:deleted'")),
                 "20");
     at_do(conn, "insert into filled values (2, 20, null, 40)");
-    expect_text(restore(conn, "x:deleted"), "RELEASED");
-    assert_null(strstr(at_call(conn, at_texts->scan, "100", NULL, NULL), "x:deleted"));
+    expect_text(restore(conn, "assent:deleted"), "RELEASED");
+    assert_null(strstr(at_call(conn, at_texts->scan, "100", NULL, NULL), "assent:deleted"));
     assert_string_equal(at_do(conn, "select v, twice from filled order by id"),
                         "10|(null)\n20|40\n30|60\n40|80\n");
     remove_table(conn, "filled");
@@ -104,12 +104,12 @@ static void changes_before_and_after_a_migration_are_not_mixed(void **state)
 {
     void *conn = *state;
     create_table(conn, "mixed");
-    AT_BRANCH(conn, "x:mixed", "b", "update mixed set v = 0 where id = 1");
+    AT_BRANCH(conn, "assent:mixed", "b", "update mixed set v = 0 where id = 1");
     at_do(conn, "alter table mixed add w int");
     at_upgrade(conn);
-    AT_BRANCH(conn, "x:mixed", "c", "update mixed set w = 1 where id = 1");
-    expect_text(fail_to_restore(conn, "x:mixed"), "by hand");
-    at_call(conn, at_texts->release, "x:mixed:c", NULL, NULL);
+    AT_BRANCH(conn, "assent:mixed", "c", "update mixed set w = 1 where id = 1");
+    expect_text(fail_to_restore(conn, "assent:mixed"), "by hand");
+    at_call(conn, at_texts->release, "assent:mixed:c", NULL, NULL);
     remove_table(conn, "mixed");
 }
 
@@ -118,27 +118,27 @@ static void a_replaced_table_is_reported_and_can_be_enrolled(void **state)
 {
     void *conn = *state;
     create_table(conn, "swapped");
-    AT_BRANCH(conn, "x:open", "b", "update swapped set v = 0 where id = 1");
+    AT_BRANCH(conn, "assent:open", "b", "update swapped set v = 0 where id = 1");
     replace_by_copy(conn, "swapped");
     at_upgrade(conn);
     expect_text(at_do(conn, at_texts->verify),
                 AT_PG("swapped|it has replaced", "swapped|its triggers are missing"));
     if (at_is_postgresql()) {
-        expect_text(fail_to_restore(conn, "x:open"), "swapped was replaced");
-        at_call(conn, at_texts->release, "x:open:b", NULL, NULL);
+        expect_text(fail_to_restore(conn, "assent:open"), "swapped was replaced");
+        at_call(conn, at_texts->release, "assent:open:b", NULL, NULL);
         at_drop(conn, "former");
     } else {
-        at_restore(conn, "x:open");
+        at_restore(conn, "assent:open");
         assert_string_equal(at_do(conn, "select v from swapped where id = 1"), "10\n");
-        commit_unchecked(conn, "x:unseen", "b", "update swapped set v = 0 where id = 3");
+        commit_unchecked(conn, "assent:unseen", "b", "update swapped set v = 0 where id = 3");
         for (int again = 0; again < 2; again++)
-            expect_text(restore(conn, "x:unseen"), "UNRECORDED");
+            expect_text(restore(conn, "assent:unseen"), "UNRECORDED");
     }
     at_enrol(conn, "swapped");
     at_do(conn, "drop table former");
     assert_null(strstr(at_do(conn, at_texts->verify), "swapped"));
-    AT_BRANCH(conn, "x:anew", "b", "update swapped set v = 0 where id = 2");
-    at_restore(conn, "x:anew");
+    AT_BRANCH(conn, "assent:anew", "b", "update swapped set v = 0 where id = 2");
+    at_restore(conn, "assent:anew");
     assert_string_equal(at_do(conn, "select v from swapped where id = 2"), "20\n");
     remove_table(conn, "swapped");
 }
@@ -149,15 +149,15 @@ static void a_branch_that_a_procedure_has_ended_is_not_reported_as_restored(void
     create_table(conn, "drawn");
     at_do(conn, "create procedure draw() begin start transaction; update drawn set v = 0; commit; end");
     at_do(conn, "begin");
-    at_do(conn, "call assent_at_begin('x:drawn:b', null, null)");
+    at_do(conn, "call assent_at_begin('assent:drawn:b', null, null)");
     at_do(conn, "call draw()");
-    expect_text(restore(conn, "x:drawn"), "UNRECORDED");
+    expect_text(restore(conn, "assent:drawn"), "UNRECORDED");
     at_do(conn, "drop procedure draw");
     at_do(conn, "begin");
-    at_do(conn, "call assent_at_begin('x:idle:b', null, null)");
+    at_do(conn, "call assent_at_begin('assent:idle:b', null, null)");
     at_call(conn, at_texts->check_try, "", NULL, NULL);
     at_do(conn, "commit");
-    expect_text(restore(conn, "x:idle"), "DONE");
+    expect_text(restore(conn, "assent:idle"), "DONE");
     remove_table(conn, "drawn");
 }
 
@@ -166,7 +166,7 @@ static void run_checked(void *conn, const char *first, const char *second, const
 {
     static unsigned round;
     char xid[32];
-    snprintf(xid, sizeof xid, "x:checked-%u", round++);
+    snprintf(xid, sizeof xid, "assent:checked-%u", round++);
     at_begin(conn, xid);
     at_do(conn, first);
     at_do(conn, second);
@@ -233,26 +233,26 @@ static void an_unchecked_branch_is_not_reported_as_restored(void **state)
     void *conn = *state;
     create_table(conn, "known");
     at_do(conn, "create table stray (id int primary key)");
-    AT_BRANCH(conn, "x:stray", "b", "update known set v = 0 where id = 1");
-    commit_unchecked(conn, "x:stray", "c", "insert into stray values (1)");
-    at_restore(conn, "x:stray");
-    expect_text(at_call(conn, at_texts->restore, "x:stray", "c", NULL), "UNRECORDED");
+    AT_BRANCH(conn, "assent:stray", "b", "update known set v = 0 where id = 1");
+    commit_unchecked(conn, "assent:stray", "c", "insert into stray values (1)");
+    at_restore(conn, "assent:stray");
+    expect_text(at_call(conn, at_texts->restore, "assent:stray", "c", NULL), "UNRECORDED");
 
     at_do(conn, "create view strays as select * from stray");
-    at_begin(conn, "x:view");
+    at_begin(conn, "assent:view");
     at_do(conn, "delete from strays");
     at_call_fails(conn, at_texts->check_try, "delete from strays", NULL, NULL, "ZA005");
     at_do(conn, "rollback");
 
     at_enrol(conn, "stray");
     replace_by_copy(conn, "stray");
-    commit_unchecked(conn, "x:half", "b",
+    commit_unchecked(conn, "assent:half", "b",
                      "update known set v = 0 where id = 1; insert into stray values (2)");
-    commit_unchecked(conn, "x:mended", "b",
+    commit_unchecked(conn, "assent:mended", "b",
                      "update known set v = 0 where id = 2; insert into stray values (3)");
-    expect_text(restore(conn, "x:half"), "UNRECORDED");
+    expect_text(restore(conn, "assent:half"), "UNRECORDED");
     at_enrol(conn, "stray");
-    expect_text(restore(conn, "x:mended"), "UNRECORDED");
+    expect_text(restore(conn, "assent:mended"), "UNRECORDED");
     assert_string_equal(at_do(conn, "select sum(v) from known"), "100\n");
     at_do(conn, "drop table former");
     remove_table(conn, "known");
@@ -266,20 +266,20 @@ static void immediate_constraints_do_not_end_the_check(void **state)
     void *conn = *state;
     create_table(conn, "hasty");
     at_do(conn, "create table escaped (v int)");
-    at_begin(conn, "x:escaped");
+    at_begin(conn, "assent:escaped");
     at_do(conn, immediate);
     at_do(conn, "insert into escaped values (1)");
     expect_text(at_fails(conn, "commit", "ZA004"), "escaped");
     run_checked(conn, immediate, "update hasty set v = 0", "DONE");
     at_do(conn, "begin");
     at_do(conn, immediate);
-    at_call(conn, at_db->begin, "x:hasty", "b", "1");
+    at_call(conn, at_db->begin, "assent:hasty", "b", "1");
     at_do(conn, "update hasty set v = 0");
     at_do(conn, immediate);
     at_do(conn, "insert into escaped values (1)");
     at_do(conn, "end");
     at_do(conn, "set assent_at.report_unrecorded = on");
-    expect_text(restore(conn, "x:hasty"), "UNRECORDED");
+    expect_text(restore(conn, "assent:hasty"), "UNRECORDED");
     at_do(conn, "reset assent_at.report_unrecorded");
     assert_string_equal(at_table(conn, "escaped"), "1\n");
     assert_string_equal(at_do(conn, "select sum(v) from hasty"), "100\n");
@@ -290,13 +290,14 @@ static void a_commit_without_records_is_refused(void **state)
 {
     void *conn = *state;
     at_do(conn, "create table forgotten (v int)");
-    at_begin(conn, "x:forgotten");
+    at_begin(conn, "assent:forgotten");
     at_do(conn, "insert into forgotten values (1)");
     expect_text(at_fails(conn, "commit", "ZA004"), "forgotten, which has no triggers");
     assert_string_equal(at_table(conn, "forgotten"), "");
-    AT_BRANCH(conn, "x:idle", "b", "select * from forgotten");
-    at_restore(conn, "x:idle");
-    expect_text(at_fails(conn, "select assent_at.begin('x:alone:b')", "ZA004"), "begin a transaction first");
+    AT_BRANCH(conn, "assent:idle", "b", "select * from forgotten");
+    at_restore(conn, "assent:idle");
+    expect_text(at_fails(conn, "select assent_at.begin('assent:alone:b')", "ZA004"),
+                "begin a transaction first");
 }
 
 static void a_write_through_a_parent_respects_held_rows(void **state)
@@ -307,11 +308,11 @@ static void a_write_through_a_parent_respects_held_rows(void **state)
     at_do(conn, "alter table heir inherit ancestor");
     expect_text(at_do(conn, at_texts->verify), "heir|a write through");
     at_upgrade(conn);
-    AT_BRANCH(conn, "x:heir", "b", "update ancestor set v = 0 where id = 1");
+    AT_BRANCH(conn, "assent:heir", "b", "update ancestor set v = 0 where id = 1");
     at_fails(conn, "update ancestor set v = 1", "55P03");
     at_fails(conn, "delete from ancestor", "55P03");
     at_do(conn, "update ancestor set v = 1 where id = 2");
-    at_restore(conn, "x:heir");
+    at_restore(conn, "assent:heir");
     assert_string_equal(at_do(conn, "select v from heir where id = 1"), "10\n");
     expect_text(at_call_fails(conn, at_texts->enrol, "ancestor", NULL, NULL, "ZA004"), "PARTITION BY");
     at_do(conn, "create table payment (id int, paid date) partition by range (paid)");

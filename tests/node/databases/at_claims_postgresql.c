@@ -21,15 +21,15 @@ static void a_delete_that_does_nothing_is_noticed(void **state)
     void *conn = *state;
     at_do(conn, "create table kept (id int primary key)");
     at_enrol(conn, "kept");
-    AT_BRANCH(conn, "x:kept", "b", "insert into kept values (1)");
+    AT_BRANCH(conn, "assent:kept", "b", "insert into kept values (1)");
     at_do(conn, "create rule keep as on delete to kept do instead nothing");
-    expect_failure(conn, "x:kept", "the rule keep replaces DELETE");
+    expect_failure(conn, "assent:kept", "the rule keep replaces DELETE");
     expect_refusal(conn, "kept", "the rule keep");
     at_do(conn, "drop rule keep on kept");
     at_trigger(conn, "skip_deletes", "before delete on kept", "return null");
-    expect_failure(conn, "x:kept", "row (1) of kept cannot be restored: a trigger");
+    expect_failure(conn, "assent:kept", "row (1) of kept cannot be restored: a trigger");
     at_do(conn, "drop trigger skip_deletes on kept");
-    at_restore(conn, "x:kept");
+    at_restore(conn, "assent:kept");
     assert_string_equal(at_table(conn, "kept"), "");
 }
 
@@ -45,15 +45,15 @@ static void forced_row_security_is_refused_and_noticed(void **state)
     at_do(own, "create table secret (id int primary key)");
     at_do(own, "alter table secret enable row level security");
     at_enrol(own, "secret");
-    AT_BRANCH(own, "x:secret", "b", "insert into secret values (1)");
+    AT_BRANCH(own, "assent:secret", "b", "insert into secret values (1)");
     at_do(own, "alter table secret force row level security");
     expect_refusal(own, "secret", "BYPASSRLS");
-    expect_failure(own, "x:secret", "hidden: row security");
+    expect_failure(own, "assent:secret", "hidden: row security");
     at_do(own, "create policy reads on secret for select using (true)");
     at_do(own, "create policy updates on secret for update using (true)");
-    expect_failure(own, "x:secret", "cannot be restored: row security");
+    expect_failure(own, "assent:secret", "cannot be restored: row security");
     at_do(conn, "alter role keeper bypassrls");
-    at_restore(own, "x:secret");
+    at_restore(own, "assent:secret");
     assert_string_equal(at_table(own, "secret"), "");
     at_enrol(own, "secret");
     at_db->disconnect(own);
@@ -78,7 +78,7 @@ static void every_kind_of_key_comes_back(void **state)
     at_do(conn, "create type day as enum ('mon', 'tue')");
     at_do(conn, "create domain weekday as day");
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-        const char *xid = at_format("x:keyed-%zu", i);
+        const char *xid = at_format("assent:keyed-%zu", i);
         at_do(conn, at_format("create table keyed (%s)", rows[i][0]));
         at_enrol(conn, "keyed");
         at_do(conn, at_format("insert into keyed values %s", rows[i][1]));
@@ -99,8 +99,8 @@ static void changes_that_are_recorded_out_of_order_come_back(void **state)
     at_do(conn, "insert into nested values (1, 0), (2, 0)");
     at_trigger(conn, "carry", "after update on nested", "update nested set v = v + 10 where id = new.id + 1");
     at_enrol(conn, "nested");
-    AT_BRANCH(conn, "x:nested", "b", "update nested set v = v + 1");
-    at_restore(conn, "x:nested");
+    AT_BRANCH(conn, "assent:nested", "b", "update nested set v = v + 1");
+    at_restore(conn, "assent:nested");
     assert_string_equal(at_table(conn, "nested"), "1|0\n2|0\n");
 }
 
@@ -115,8 +115,8 @@ static void rows_that_deferred_triggers_write_are_removed(void **state)
                 "deferred for each row execute function write_late()");
     at_enrol(conn, "early");
     at_enrol(conn, "late");
-    AT_BRANCH(conn, "x:deferred", "b", "insert into early values (1)");
-    at_restore(conn, "x:deferred");
+    AT_BRANCH(conn, "assent:deferred", "b", "insert into early values (1)");
+    at_restore(conn, "assent:deferred");
     assert_string_equal(at_table(conn, "late"), "");
 }
 
@@ -129,17 +129,17 @@ static void a_partition_with_held_rows_cannot_be_truncated(void **state)
     at_enrol(conn, "days");
     at_do(conn, "create table day_3 partition of days for values in (3)");
     at_do(conn, "create table day_4 partition of days for values in (4)");
-    AT_BRANCH(conn, "x:days", "b", "insert into days values (1), (3)");
+    AT_BRANCH(conn, "assent:days", "b", "insert into days values (1), (3)");
     at_fails(conn, "truncate day_1", "55P03");
     at_fails(conn, "truncate day_3", "55P03");
     at_do(conn, "truncate day_2");
     at_upgrade(conn);
-    at_begin(conn, "x:days-2");
+    at_begin(conn, "assent:days-2");
     at_fails(conn, "truncate day_4", "ZA004");
     at_do(conn, "rollback");
     at_do(conn, "alter table days detach partition day_4");
-    AT_BRANCH(conn, "x:days", "c", "truncate day_4");
-    at_restore(conn, "x:days");
+    AT_BRANCH(conn, "assent:days", "c", "truncate day_4");
+    at_restore(conn, "assent:days");
     assert_string_equal(at_table(conn, "days"), "");
     at_drop(conn, "days");
     assert_string_equal(at_do(conn, "select count(*) from pg_trigger where tgrelid = 'day_1'::regclass"),
@@ -148,10 +148,11 @@ static void a_partition_with_held_rows_cannot_be_truncated(void **state)
 
 static void begin_takes_every_form_of_call(void **state)
 {
-    static const char *const calls[] = {"select assent_at.begin('x:form:a')",
-                                        "select * from assent_at.begin('x:form', 'b') as result",
-                                        "select assent_at.begin(token => 3, branch => 'c', xid => 'x:form')",
-                                        "do 'begin perform assent_at.begin(''x:form'', ''d'', null); end'"};
+    static const char *const calls[] = {
+        "select assent_at.begin('assent:form:a')",
+        "select * from assent_at.begin('assent:form', 'b') as result",
+        "select assent_at.begin(token => 3, branch => 'c', xid => 'assent:form')",
+        "do 'begin perform assent_at.begin(''assent:form'', ''d'', null); end'"};
     void *conn = *state;
     at_accounts(conn);
     for (size_t i = 0; i < sizeof calls / sizeof *calls; i++) {
@@ -160,7 +161,7 @@ static void begin_takes_every_form_of_call(void **state)
         at_do(conn, "update acc set v = v + 1 where id = 1");
         at_do(conn, "commit");
     }
-    at_restore(conn, "x:form");
+    at_restore(conn, "assent:form");
     assert_string_equal(at_do(conn, "select v from acc where id = 1"), "100\n");
 }
 

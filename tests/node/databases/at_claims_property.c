@@ -203,7 +203,7 @@ static bool check_transaction(struct generator *g, unsigned number)
 {
     char xid[40];
     struct at_reply reply = {.rows = 0};
-    snprintf(xid, sizeof xid, "x:property-%u-%u", g->seed, number);
+    snprintf(xid, sizeof xid, "assent:property-%u-%u", g->seed, number);
     run(g, "begin");
     for (unsigned i = 0; i < 6 * g->tables; i++)
         try_statement(g, draw_insert(g, i % g->tables));

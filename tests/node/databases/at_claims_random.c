@@ -82,7 +82,7 @@ static void transfer(struct worker *w, int i)
     struct transfer t = {.from = 1 + (int)any(w, ROWS), .amount = 1 + (int)any(w, 9)};
     bool branch = w->n_open < OPEN_MAX && any(w, 4) != 0;
     t.to = 1 + (t.from + (int)any(w, ROWS - 1)) % ROWS;
-    snprintf(t.xid, sizeof t.xid, "x:random-%u-%d", w->number, i);
+    snprintf(t.xid, sizeof t.xid, "assent:random-%u-%d", w->number, i);
     bool done = run(w, any(w, 4) == 0 ? at_db->repeatable : "begin", NULL, NULL, NULL);
     done = done && (!branch || run(w, at_db->begin, t.xid, "b", NULL)) && move(w, &t);
     if (done && branch && !at_is_postgresql())

@@ -34,20 +34,20 @@ static void tables_of_an_older_version_work_on(void **state)
     void *conn = *state;
     released_install(conn);
     const char *parents = at_table(conn, "parent"), *children = at_table(conn, "child");
-    AT_BRANCH(conn, "x:before", "b", "update parent set v = 1 where id = 1",
+    AT_BRANCH(conn, "assent:before", "b", "update parent set v = 1 where id = 1",
               "delete from child where id = 1");
-    AT_BRANCH(conn, "x:stays", "b", "update parent set v = 7 where id = 4");
+    AT_BRANCH(conn, "assent:stays", "b", "update parent set v = 7 where id = 4");
 
     at_install(conn);
     assert_string_equal(at_do(conn, at_texts->verify), "");
     at_fails(conn, "update parent set v = 0 where id = 1", "55P03");
-    AT_BRANCH(conn, "x:between", "b", "update parent set v = 2 where id = 2",
+    AT_BRANCH(conn, "assent:between", "b", "update parent set v = 2 where id = 2",
               "insert into parent values (5, 5)", "insert into child values (5, 5)",
               "update parent set id = 30 where id = 3");
     at_fails(conn, "delete from parent where id = 30", "55P03");
-    at_call(conn, at_texts->restore, "x:between", "b", NULL);
-    at_call(conn, at_texts->restore, "x:before", "b", NULL);
-    at_call(conn, at_texts->clear, "[[\"x:stays\", \"b\"]]", NULL, NULL);
+    at_call(conn, at_texts->restore, "assent:between", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:before", "b", NULL);
+    at_call(conn, at_texts->clear, "[[\"assent:stays\", \"b\"]]", NULL, NULL);
     at_do(conn, "update parent set v = 100 where id = 4");
     both_are(conn, parents, children);
 }
@@ -57,20 +57,21 @@ static void a_table_takes_new_triggers_while_rows_are_held(void **state)
 {
     void *conn = *state;
     const char *parents = at_table(conn, "parent"), *children = at_table(conn, "child");
-    AT_BRANCH(conn, "x:both", "b", "update parent set v = 1 where id = 1", "insert into parent values (6, 6)",
-              "insert into child values (6, 6)");
+    AT_BRANCH(conn, "assent:both", "b", "update parent set v = 1 where id = 1",
+              "insert into parent values (6, 6)", "insert into child values (6, 6)");
     at_enrol(conn, "child");
     at_fails(conn, "update child set p = 1 where id = 6", "55P03");
-    AT_BRANCH(conn, "x:both", "c", "insert into parent values (7, 7)", "insert into child values (7, 7)",
+    AT_BRANCH(conn, "assent:both", "c", "insert into parent values (7, 7)", "insert into child values (7, 7)",
               "update parent set v = 2 where id = 1", "update child set p = 7 where id in (1, 6)",
               "delete from child where id = 6", "delete from parent where id = 6");
     at_enrol(conn, "parent");
     at_fails(conn, "update parent set v = 0 where id = 1", "55P03");
-    AT_BRANCH(conn, "x:both", "d", "update parent set v = 3 where id < 3", "delete from child where id = 7",
-              "update child set p = 3 where id = 1", "delete from parent where id = 7",
-              "insert into parent values (6, 0)", "update child set p = 6 where id = 2");
+    AT_BRANCH(conn, "assent:both", "d", "update parent set v = 3 where id < 3",
+              "delete from child where id = 7", "update child set p = 3 where id = 1",
+              "delete from parent where id = 7", "insert into parent values (6, 0)",
+              "update child set p = 6 where id = 2");
     assert_string_equal(at_do(conn, at_texts->verify), "");
-    at_call(conn, at_texts->restore, "x:both", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:both", "b", NULL);
     both_are(conn, parents, children);
     at_do(conn, "update parent set v = 100");
 }
@@ -78,9 +79,9 @@ static void a_table_takes_new_triggers_while_rows_are_held(void **state)
 static void a_table_of_an_older_version_is_dropped(void **state)
 {
     void *conn = *state;
-    AT_BRANCH(conn, "x:drop", "b", "update child set p = 3 where id = 1");
+    AT_BRANCH(conn, "assent:drop", "b", "update child set p = 3 where id = 1");
     at_call_fails(conn, at_texts->drop, "child", NULL, NULL, "55P03");
-    at_call(conn, at_texts->clear, "[[\"x:drop\", \"b\"]]", NULL, NULL);
+    at_call(conn, at_texts->clear, "[[\"assent:drop\", \"b\"]]", NULL, NULL);
     at_drop(conn, "child");
     at_drop(conn, "parent");
     at_do(conn, "update parent set v = 1");
@@ -106,16 +107,16 @@ static void open_transactions_get_the_corrections(void **state)
         at_enrol(conn, tables[i]);
         before[i] = at_table(conn, tables[i]);
     }
-    AT_BRANCH(conn, "x:stuck", "b", "update line set v = 9 where a = 2", "update line set a = a + 10",
+    AT_BRANCH(conn, "assent:stuck", "b", "update line set v = 9 where a = 2", "update line set a = a + 10",
               "update line set v = 0, a = 20 where a = 11", "insert into line values (4, 1, 1)",
               AT_PG("update named set k = 1.00 where k = 1", "update named set k = 'A' where k = 'a'"));
     at_upgrade(conn);
     assert_string_equal(at_do(conn, at_texts->verify), "");
     at_fails(conn, "delete from named", "55P03");
-    AT_BRANCH(conn, "x:stuck", "c", "delete from named");
+    AT_BRANCH(conn, "assent:stuck", "c", "delete from named");
     at_fails(conn, AT_PG("insert into named values (2.00)", "insert into named (k) values ('B')"), "55P03");
-    at_call(conn, AT_PG("select * from assent_at.restore($1, $2)", "call assent_at_restore(?, ?)"), "x:stuck",
-            "b", NULL); /* as a node of that release calls it */
+    at_call(conn, AT_PG("select * from assent_at.restore($1, $2)", "call assent_at_restore(?, ?)"),
+            "assent:stuck", "b", NULL); /* as a node of that release calls it */
     for (int i = 0; i < 3; i++)
         assert_string_equal(at_table(conn, tables[i]), before[i]);
 }
@@ -130,7 +131,8 @@ static void open_transactions_survive_the_change_of_the_hash(void **state)
               "create function md5(t longblob) returns char(32) deterministic return left(sha2(t, 512), 32)");
     released_install(conn);
     const char *parents = at_table(conn, "parent"), *children = at_table(conn, "child");
-    AT_BRANCH(conn, "x:hash", "b", "update parent set v = 1 where id = 1", "delete from child where id = 2");
+    AT_BRANCH(conn, "assent:hash", "b", "update parent set v = 1 where id = 1",
+              "delete from child where id = 2");
     if (lacks_md5)
         at_do(conn, "drop function md5");
     at_upgrade(conn);
@@ -143,7 +145,7 @@ static void open_transactions_survive_the_change_of_the_hash(void **state)
                         "");
     at_fails(conn, "update parent set v = 0 where id = 1", "55P03");
     at_fails(conn, "insert into child values (2, 1)", "55P03");
-    at_restore(conn, "x:hash");
+    at_restore(conn, "assent:hash");
     both_are(conn, parents, children);
 }
 
@@ -159,8 +161,8 @@ static void an_upgrade_leaves_no_table_without_a_key(void **state)
                               "and relkind = 'r' and not exists (select from pg_index where indrelid = c.oid "
                               "and indisprimary)"),
                         "");
-    AT_BRANCH(conn, "x:published", "b", "update parent set v = 1 where id = 1");
-    at_restore(conn, "x:published");
+    AT_BRANCH(conn, "assent:published", "b", "update parent set v = 1 where id = 1");
+    at_restore(conn, "assent:published");
     at_do(conn, "drop publication capture");
 }
 

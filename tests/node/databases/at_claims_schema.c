@@ -94,7 +94,7 @@ static const char *dump_schema(void *conn)
 
 static void expect_refusal(void *conn, const char *sql, const char *key)
 {
-    at_begin(conn, "x:refused");
+    at_begin(conn, "assent:refused");
     const char *said = at_fails(conn, sql, "ZA004");
     if (strstr(said, at_format("%s would cascade", key)) == NULL)
         fail_msg("%s: %s", sql, said);
@@ -125,7 +125,7 @@ static void work_that_does_not_cascade_is_rolled_back(void **state)
 {
     void *conn = *state;
     const char *before = dump_schema(conn);
-    AT_BRANCH(conn, "x:library", "b", "insert into office (id) values (3)",
+    AT_BRANCH(conn, "assent:library", "b", "insert into office (id) values (3)",
               "insert into clerk (id, office) values (3, 3)", "update office set head = 3 where id in (1, 3)",
               "update clerk set office = office", "update reader set joined = joined",
               "update reader set office = 2 where id = 'anna'",
@@ -138,7 +138,7 @@ static void work_that_does_not_cascade_is_rolled_back(void **state)
               "delete from shelf where id in (4, 5)", "update visit set id = id + 20",
               AT_PG("select", "insert into shelf (id) values (1) on duplicate key update up = up"));
     assert_string_not_equal(dump_schema(conn), before);
-    at_restore(conn, "x:library");
+    at_restore(conn, "assent:library");
     assert_string_equal(dump_schema(conn), before);
 }
 
@@ -158,7 +158,7 @@ static void only_a_cascade_that_is_not_seen_is_refused(void **state)
     expect_refusal(conn, "update loan set id = 9 where id = 2", "fine_loan");
     expect_refusal(conn, "delete from reader where id = 'ben'", AT_PG("fine_loan", "loan_reader"));
     for (size_t i = 0; i < sizeof cascading / sizeof *cascading; i++) {
-        const char *xid = at_format("x:cascade-%zu", i);
+        const char *xid = at_format("assent:cascade-%zu", i);
         if (at_is_postgresql()) {
             AT_BRANCH(conn, xid, "b", cascading[i][0]);
             at_restore(conn, xid);
@@ -173,9 +173,9 @@ static void only_a_cascade_that_is_not_seen_is_refused(void **state)
 static void cascades_of_other_writers_stop_at_held_rows(void **state)
 {
     void *conn = *state;
-    AT_BRANCH(conn, "x:held", "b", "update renewal set n = 2 where loan = 1",
+    AT_BRANCH(conn, "assent:held", "b", "update renewal set n = 2 where loan = 1",
               "update shelf set up = 2 where id = 4");
-    assert_non_null(strstr(at_fails(conn, "delete from reader where id = 'anna'", "55P03"), "x:held"));
+    assert_non_null(strstr(at_fails(conn, "delete from reader where id = 'anna'", "55P03"), "assent:held"));
     at_fails(conn, "update loan set id = 9 where id = 1", "55P03");
     at_fails(conn, "delete from shelf where id = 1", "55P03");
     at_do(conn, "begin");
@@ -183,18 +183,19 @@ static void cascades_of_other_writers_stop_at_held_rows(void **state)
     at_do(conn, "delete from reader where id in ('ben', 'dan')");
     assert_string_equal(at_do(conn, "select id, reader from loan"), "1|anne\n");
     at_do(conn, "rollback");
-    at_restore(conn, "x:held");
+    at_restore(conn, "assent:held");
 }
 
 static void a_rollback_does_not_cascade_to_rows_of_others(void **state)
 {
     void *conn = *state;
     const char *before = dump_schema(conn);
-    AT_BRANCH(conn, "x:loan", "b", "insert into loan (id, reader, book) values (5, 'anna', 1)");
+    AT_BRANCH(conn, "assent:loan", "b", "insert into loan (id, reader, book) values (5, 'anna', 1)");
     at_do(conn, "insert into fine (loan) values (5)");
-    assert_non_null(strstr(at_call_fails(conn, at_texts->restore, "x:loan", "b", NULL, "ZA003"), "fine"));
+    assert_non_null(
+        strstr(at_call_fails(conn, at_texts->restore, "assent:loan", "b", NULL, "ZA003"), "fine"));
     assert_string_equal(at_do(conn, "delete from fine where loan = 5"), "");
-    at_restore(conn, "x:loan");
+    at_restore(conn, "assent:loan");
     assert_string_equal(dump_schema(conn), before);
 }
 
@@ -210,7 +211,7 @@ static void the_checks_follow_the_schema(void **state)
     /* a trigger of the user that deletes the rows first leaves nothing to cascade to */
     at_trigger(conn, "drop_reviews", "before delete on book", "delete from review where book = old.id");
     at_upgrade(conn);
-    at_begin(conn, "x:reviews");
+    at_begin(conn, "assent:reviews");
     at_do(conn, "delete from book where id = 3");
     at_do(conn, "rollback");
     at_do(conn, "drop table review");
@@ -228,9 +229,9 @@ static void a_table_that_is_not_enrolled_cannot_cascade_unseen(void **state)
     at_drop(conn, "reader");
     if (!at_is_postgresql())
         expect_refusal(conn, "delete from reader where id = 'dan'", "loan_reader");
-    AT_BRANCH(conn, "x:parent", "b", "update loan set book = 2 where id = 3");
+    AT_BRANCH(conn, "assent:parent", "b", "update loan set book = 2 where id = 3");
     at_fails(conn, "delete from reader where id = 'dan'", "55P03");
-    at_restore(conn, "x:parent");
+    at_restore(conn, "assent:parent");
 }
 
 static void nothing_is_left_when_all_tables_are_dropped(void **state)

@@ -65,7 +65,7 @@ static void everybody_else_is_refused_its_rows(void **state)
     assert_non_null(strstr(said, "seata:10.0.0.5:8091:7:17"));
     at_fails(conn, "insert into acc values (2, 0, 'z')", "55P03");
     at_fails(conn, "delete from acc where id = 20", "55P03");
-    at_begin(conn, "x:java-1");
+    at_begin(conn, "assent:java-1");
     at_fails(conn, "update acc set v = 0 where id = 1", "55P03");
     at_do(conn, "rollback");
     at_do(conn, "update acc set v = 0 where id = 3"); /* other rows are free */
@@ -106,13 +106,13 @@ static void it_is_refused_the_rows_of_others(void **state)
     void *conn = *state, *java = service();
     at_accounts(conn);
     make_log(conn);
-    at_begin(conn, "x:java-2");
+    at_begin(conn, "assent:java-2");
     at_do(conn, "update acc set v = 1 where id = 1");
     at_do(conn, "commit");
     at_do(java, "begin");
-    assert_non_null(strstr(at_fails(java, "update acc set v = 2 where id = 1", "55P03"), "x:java-2"));
+    assert_non_null(strstr(at_fails(java, "update acc set v = 2 where id = 1", "55P03"), "assent:java-2"));
     at_do(java, "rollback");
-    at_call(conn, at_texts->restore, "x:java-2", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:java-2", "b", NULL);
     work(java, "10.0.0.5:8091:9", 1, "update acc set v = 2 where id = 1");
     at_fails(conn, "update acc set v = 3 where id = 1", "55P03");
     forget(java, "10.0.0.5:8091:9", 1);

@@ -30,17 +30,17 @@ static void a_deleted_row_does_not_get_the_computed_value_of_the_last_one(void *
 {
     void *conn = *state;
     create_table(conn, "id int primary key", "(1), (2)");
-    AT_BRANCH(conn, "x:lone", "b", "delete from odd where id = 1");
+    AT_BRANCH(conn, "assent:lone", "b", "delete from odd where id = 1");
     at_do(conn, "alter table odd add kind int default 7");
     at_upgrade(conn);
-    assert_string_equal(roll_back(conn, "x:lone"), DONE);
+    assert_string_equal(roll_back(conn, "assent:lone"), DONE);
     assert_string_equal(at_table(conn, "odd"), "1|7\n2|7\n");
     if (!at_is_mysql()) { /* which refuses such a default with a binary log */
-        AT_BRANCH(conn, "x:token", "b", "delete from odd where id = 1");
+        AT_BRANCH(conn, "assent:token", "b", "delete from odd where id = 1");
         at_do(conn, at_format("alter table odd add token float default (%s)", AT_PG("random()", "rand()")));
         at_upgrade(conn);
-        at_call_fails(conn, at_texts->restore, "x:token", "b", NULL, "ZA004");
-        at_call(conn, at_texts->release, "x:token:b", NULL, NULL);
+        at_call_fails(conn, at_texts->restore, "assent:token", "b", NULL, "ZA004");
+        at_call(conn, at_texts->release, "assent:token:b", NULL, NULL);
     }
     remove_table(conn);
 }
@@ -56,7 +56,7 @@ static void a_migration_that_keeps_the_shape_is_flagged(void **state)
     at_do(conn, "create type plan as enum ('basic', 'pro')");
     create_table(conn, "id int primary key, v int, p plan", "(1, 50, 'pro'), (2, 70, 'pro')");
     for (unsigned i = 0; i < sizeof migrations / sizeof migrations[0]; i++) {
-        const char *xid = at_format("x:shape-%u", i);
+        const char *xid = at_format("assent:shape-%u", i);
         AT_BRANCH(conn, xid, "b", "update odd set v = 0, p = 'basic' where id = 1");
         at_do(conn, migrations[i][0]);
         at_do(conn, migrations[i][1]);
@@ -75,8 +75,8 @@ static void a_large_object_that_the_rollback_removes_is_flagged(void **state)
     create_table(conn, "id int primary key, body oid", "(1, null)");
     at_do(conn, "select lo_from_bytea(77001, 'x')");
     at_trigger(conn, "unlink", "after delete on odd", "perform lo_unlink(old.body)");
-    AT_BRANCH(conn, "x:object", "b", "insert into odd values (2, 77001)");
-    assert_string_equal(roll_back(conn, "x:object"), FLAGGED);
+    AT_BRANCH(conn, "assent:object", "b", "insert into odd values (2, 77001)");
+    assert_string_equal(roll_back(conn, "assent:object"), FLAGGED);
     remove_table(conn);
 }
 
@@ -92,13 +92,13 @@ static void a_trigger_does_not_write_the_journal_of_another_tenant_unnoticed(voi
     at_trigger(conn, "book_tenant", "after update on tenant.odd",
                "insert into daybook values (new.v - old.v)");
     at_enrol(conn, "tenant.odd");
-    AT_BRANCH(conn, "x:tenant", "b", "set local search_path = tenant, public", "update odd set v = 70");
-    assert_string_equal(roll_back(conn, "x:tenant"), DONE);
+    AT_BRANCH(conn, "assent:tenant", "b", "set local search_path = tenant, public", "update odd set v = 70");
+    assert_string_equal(roll_back(conn, "assent:tenant"), DONE);
     assert_string_equal(at_table(conn, "tenant.daybook"), "-30\n30\n");
     at_do(conn, "create table daybook (v int)");
     at_do(conn, "comment on table daybook is 'assent:no-rollback'");
-    AT_BRANCH(conn, "x:hidden", "b", "set local search_path = tenant, public", "update odd set v = 70");
-    assert_string_equal(roll_back(conn, "x:hidden"), FLAGGED);
+    AT_BRANCH(conn, "assent:hidden", "b", "set local search_path = tenant, public", "update odd set v = 70");
+    assert_string_equal(roll_back(conn, "assent:hidden"), FLAGGED);
     at_drop(conn, "tenant.odd");
     at_do(conn, "drop schema tenant cascade");
     at_do(conn, "drop table daybook");
@@ -114,8 +114,8 @@ static void a_trigger_that_fails_on_a_restored_total_gets_a_second_attempt(void 
     at_trigger(conn, "count_up", "after insert on review", "update odd set n = n + 1");
     at_trigger(conn, "count_down", "after delete on review",
                AT_PG("update odd set n = n - n / n", "update odd set n = n - 1"));
-    AT_BRANCH(conn, "x:total", "b", "insert into review values (1)");
-    assert_string_equal(roll_back(conn, "x:total"), DONE);
+    AT_BRANCH(conn, "assent:total", "b", "insert into review values (1)");
+    assert_string_equal(roll_back(conn, "assent:total"), DONE);
     assert_string_equal(at_do(conn, "select n, (select count(*) from review) from odd"), "0|0\n");
     at_drop(conn, "review");
     at_do(conn, "drop table review");
@@ -135,7 +135,7 @@ static void the_rows_that_an_update_has_skipped_stay(void **state)
     create_table(conn, "post int, tag int, code int unique, primary key (post, tag)",
                  "(1, 1, null), (1, 2, null), (2, 1, null)");
     for (unsigned i = 0; i < sizeof branches / sizeof branches[0]; i++) {
-        const char *xid = at_format("x:ignore-%u", i);
+        const char *xid = at_format("assent:ignore-%u", i);
         AT_BRANCH(conn, xid, "b", branches[i][0], branches[i][1]);
         const char *result = roll_back(conn, xid);
         assert_string_equal(at_do(conn, "select * from odd order by post, tag"),
@@ -154,16 +154,16 @@ static void a_row_whose_failed_trigger_is_handled_is_flagged(void **state)
     at_enrol(conn, "odd");
     at_do(conn, "create function try_add(n int) returns int reads sql data begin "
                 "declare exit handler for sqlexception return 0; insert into odd values (n); return 1; end");
-    AT_BRANCH(conn, "x:handled", "b", "select try_add(1)");
-    assert_string_equal(roll_back(conn, "x:handled"), DONE);
-    AT_BRANCH(conn, "x:kept", "b", "insert into odd values (5)", "select try_add(-1)");
-    assert_string_equal(roll_back(conn, "x:kept"), FLAGGED);
+    AT_BRANCH(conn, "assent:handled", "b", "select try_add(1)");
+    assert_string_equal(roll_back(conn, "assent:handled"), DONE);
+    AT_BRANCH(conn, "assent:kept", "b", "insert into odd values (5)", "select try_add(-1)");
+    assert_string_equal(roll_back(conn, "assent:kept"), FLAGGED);
     at_do(conn, "drop function try_add; drop trigger refuse");
     at_do(conn, "create table seen (id int) comment 'assent:no-rollback'");
     at_trigger(conn, "note", "after insert on odd",
                "declare continue handler for sqlexception do 0; insert into seen values (new.id)");
-    AT_BRANCH(conn, "x:inner", "b", "insert into odd values (6)");
-    assert_string_equal(roll_back(conn, "x:inner"), DONE);
+    AT_BRANCH(conn, "assent:inner", "b", "insert into odd values (6)");
+    assert_string_equal(roll_back(conn, "assent:inner"), DONE);
     at_do(conn, "drop table seen");
     remove_table(conn);
 }
@@ -176,12 +176,12 @@ static void a_cascade_through_exempt_tables_is_flagged(void **state)
     at_do(conn, "create table middle (id int primary key, foreign key (id) references top (id) "
                 "on delete cascade) comment 'assent:no-rollback'");
     at_do(conn, "insert into top values (1), (2); insert into middle values (1), (2)");
-    AT_BRANCH(conn, "x:exempt", "b", "insert into odd values (2)", "delete from top where id = 1");
-    assert_string_equal(roll_back(conn, "x:exempt"), DONE);
+    AT_BRANCH(conn, "assent:exempt", "b", "insert into odd values (2)", "delete from top where id = 1");
+    assert_string_equal(roll_back(conn, "assent:exempt"), DONE);
     at_do(conn, "create table bottom (id int primary key, foreign key (id) references middle (id) "
                 "on delete cascade); insert into bottom values (2)");
-    AT_BRANCH(conn, "x:beyond", "b", "insert into odd values (2)", "delete from top where id = 2");
-    assert_string_equal(roll_back(conn, "x:beyond"), FLAGGED);
+    AT_BRANCH(conn, "assent:beyond", "b", "insert into odd values (2)", "delete from top where id = 2");
+    assert_string_equal(roll_back(conn, "assent:beyond"), FLAGGED);
     at_do(conn, "drop table bottom, middle, top");
     remove_table(conn);
 }

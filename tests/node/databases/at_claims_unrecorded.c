@@ -156,7 +156,7 @@ static void undo_migration(void *conn, const struct way *way)
 static bool try_way(void *conn, const struct way *way, enum check check)
 {
     static unsigned round;
-    const char *xid = at_format("x:way-%u", round++);
+    const char *xid = at_format("assent:way-%u", round++);
     assert_true(run_statements(conn, way->before));
     if (way->event != NULL)
         at_trigger(conn, "fire", way->event, way->action);
@@ -500,10 +500,10 @@ static void migrations_after_the_enrolment_hide_nothing(void **state)
 static void a_rollback_does_not_cascade_to_the_rows_of_others(void **state)
 {
     void *conn = *state;
-    assert_true(run_branch(conn, "x:way-parent", &(struct way){.work = "insert into item values (4, 4, 4)"},
-                           WITH_TEXT));
+    assert_true(run_branch(conn, "assent:way-parent",
+                           &(struct way){.work = "insert into item values (4, 4, 4)"}, WITH_TEXT));
     run_statements(conn, CHILD("(id) on delete cascade") "|insert into extra values (1, 4)");
-    assert_int_equal(roll_back(conn, "x:way-parent"), FLAGGED);
+    assert_int_equal(roll_back(conn, "assent:way-parent"), FLAGGED);
     assert_string_equal(at_table(conn, "extra"), "1|4\n");
     run_statements(conn, "drop table extra|" UPGRADE);
 }
@@ -516,7 +516,7 @@ static void new_large_objects_are_not_flagged(void **state)
     /* The session's counters may still include an earlier test's GRANT on a large object. */
     at_do(conn, "select pg_stat_force_next_flush()");
     for (int i = 0; i < 2; i++) { /* the counters still include the first */
-        const char *xid = at_format("x:way-object-%d", i);
+        const char *xid = at_format("assent:way-object-%d", i);
         assert_true(run_branch(conn, xid, &way, WITH_TEXT));
         assert_int_equal(roll_back(conn, xid), RESTORED);
     }
@@ -528,19 +528,19 @@ static void large_and_repeated_branches_are_counted_exactly(void **state)
 {
     void *conn = *state;
     const char *before = read_rows(conn);
-    at_begin(conn, "x:way-large");
+    at_begin(conn, "assent:way-large");
     for (int i = 0; i < 340; i++)
         at_do(conn, "update item set v = v + 1 where id < 4");
     if (!at_is_postgresql())
         at_call(conn, at_texts->check_try, "", NULL, NULL);
     at_do(conn, "commit");
-    at_call(conn, at_texts->clear, "[[\"x:way-large\", \"b\"]]", NULL, NULL);
+    at_call(conn, at_texts->clear, "[[\"assent:way-large\", \"b\"]]", NULL, NULL);
     assert_string_not_equal(read_rows(conn), before);
-    assert_string_equal(at_do(conn, at_format("select calls < 0 from %s where xid = 'x:way-large'",
+    assert_string_equal(at_do(conn, at_format("select calls < 0 from %s where xid = 'assent:way-large'",
                                               AT_PG("assent_at.branch", "assent_at_branch"))),
                         AT_PG("f\n", "0\n"));
     for (int hidden = 0; hidden < 2; hidden++) {
-        const char *xid = at_format("x:way-twice-%d", hidden), *work = hidden ? TAKE : "select 1";
+        const char *xid = at_format("assent:way-twice-%d", hidden), *work = hidden ? TAKE : "select 1";
         AT_BRANCH(conn, xid, "a", "update item set v = 0");
         assert_true(run_branch(conn, xid, &(struct way){.work = at_format(DEBIT "%s", work)}, WITH_TEXT));
         assert_int_equal(roll_back(conn, xid), hidden ? FLAGGED : RESTORED);

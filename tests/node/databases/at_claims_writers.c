@@ -50,7 +50,7 @@ static void a_writer_waits_for_the_branch_and_is_then_refused(void **state)
                                       "insert into acc values (2, 0, 'z')"};
     for (size_t i = 0; i < sizeof sql / sizeof sql[0]; i++) {
         char xid[32];
-        snprintf(xid, sizeof xid, "x:wait-%zu", i);
+        snprintf(xid, sizeof xid, "assent:wait-%zu", i);
         at_accounts(conn);
         at_begin(conn, xid);
         at_do(conn, "update acc set v = 1 where id = 1");
@@ -60,7 +60,7 @@ static void a_writer_waits_for_the_branch_and_is_then_refused(void **state)
         rival_end(&rival, "55P03");
         at_call(conn, at_texts->restore, xid, "b", NULL);
     }
-    at_begin(conn, "x:given-up"); /* a branch that rolls back by itself holds nobody up */
+    at_begin(conn, "assent:given-up"); /* a branch that rolls back by itself holds nobody up */
     at_do(conn, "update acc set v = 1 where id = 1");
     rival_start(&rival, conn, sql[0]);
     at_do(conn, "rollback");
@@ -72,18 +72,18 @@ static void a_branch_is_refused_rows_of_another_transaction(void **state)
 {
     void *conn = *state, *other = at_db->connect();
     at_accounts(conn);
-    at_begin(conn, "x:first");
+    at_begin(conn, "assent:first");
     at_do(conn, "update acc set v = 1 where id = 1");
-    at_begin(other, "x:second"); /* other rows: nobody waits */
+    at_begin(other, "assent:second"); /* other rows: nobody waits */
     at_do(other, "update acc set v = 2 where id = 2");
     at_do(conn, "commit");
     at_fails(other, "update acc set v = 2 where id = 1", "55P03");
     at_do(other, "rollback");
-    at_begin(other, "x:second");
+    at_begin(other, "assent:second");
     at_do(other, "update acc set v = 2 where id = 2");
     at_do(other, "commit");
-    at_call(conn, at_texts->restore, "x:first", "b", NULL);
-    at_call(conn, at_texts->clear, "[[\"x:second\", \"b\"]]", NULL, NULL);
+    at_call(conn, at_texts->restore, "assent:first", "b", NULL);
+    at_call(conn, at_texts->clear, "[[\"assent:second\", \"b\"]]", NULL, NULL);
     assert_string_equal(at_do(conn, "select v from acc where id < 4 order by id"), "100\n2\n100\n");
     at_db->disconnect(other);
 }
@@ -100,8 +100,8 @@ static void an_old_snapshot_does_not_hide_that_a_row_is_held(void **state)
         const char *one = sql[i / 2];
         char xid[32], rival[32];
         struct at_reply reply = {.rows = 0};
-        snprintf(xid, sizeof xid, "x:snapshot-%zu", i);
-        snprintf(rival, sizeof rival, "x:rival-%zu", i);
+        snprintf(xid, sizeof xid, "assent:snapshot-%zu", i);
+        snprintf(rival, sizeof rival, "assent:rival-%zu", i);
         at_accounts(conn);
         const char *before = at_table(conn, "acc");
         at_do(old, at_db->repeatable);
@@ -139,7 +139,7 @@ static void a_long_writer_does_not_hold_up_branches(void **state)
         snprintf(sql, sizeof sql, "update acc set v = 5 where id = %d", i);
         at_do(slow, sql);
     }
-    at_begin(conn, "x:quick");
+    at_begin(conn, "assent:quick");
     for (int i = 2; i < 9; i += 2) {
         char sql[64];
         snprintf(sql, sizeof sql, "update acc set v = 6 where id = %d", i);
@@ -147,7 +147,7 @@ static void a_long_writer_does_not_hold_up_branches(void **state)
     }
     at_do(conn, "commit");
     at_do(slow, "commit");
-    at_call(conn, at_texts->restore, "x:quick", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:quick", "b", NULL);
     assert_string_equal(at_do(conn, "select sum(v) from acc"), "620\n");
     at_db->disconnect(slow);
 }
@@ -157,16 +157,16 @@ static void a_restore_waits_for_a_branch_that_is_still_at_work(void **state)
     void *conn = *state, *other = at_db->connect();
     at_accounts(conn);
     const char *before = at_table(conn, "acc");
-    at_begin(conn, "x:busy");
+    at_begin(conn, "assent:busy");
     at_do(conn, "update acc set v = 1 where id = 1");
     at_do(conn, "commit");
     at_do(other, "begin");
-    at_call(other, at_db->begin, "x:busy", "c", "1");
+    at_call(other, at_db->begin, "assent:busy", "c", "1");
     at_do(other, "update acc set v = 2 where id < 3");
-    at_call_fails(conn, at_texts->restore, "x:busy", "b", NULL, "55P03");
-    at_call_fails(conn, at_texts->restore, "x:busy", "c", NULL, "55P03");
+    at_call_fails(conn, at_texts->restore, "assent:busy", "b", NULL, "55P03");
+    at_call_fails(conn, at_texts->restore, "assent:busy", "c", NULL, "55P03");
     at_do(other, "commit");
-    at_call(conn, at_texts->restore, "x:busy", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:busy", "b", NULL);
     assert_string_equal(at_table(conn, "acc"), before);
     at_db->disconnect(other);
 }

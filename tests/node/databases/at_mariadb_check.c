@@ -33,7 +33,7 @@ static const char *roll_back(const char *xid)
 static const char *run_transaction(void *conn, const char *early, const char *begin, const char *script)
 {
     static unsigned round;
-    const char *xid = at_format("x:script-%u", round++);
+    const char *xid = at_format("assent:script-%u", round++);
     at_do(conn, at_format("begin; %s call assent_at_%s('%s:b', null, null); %s", early, begin, xid, script));
     return roll_back(xid);
 }
@@ -108,9 +108,9 @@ static void every_way_to_begin_has_the_same_checks(void **state)
         format_assumptions(AT_NO_HIDDEN_DATABASE | AT_NO_WRITE_AFTER_CHECK));
     assert_string_equal(at_table(resource, "item"), "1|10\n2|2\n");
     at_do(resource,
-          "set @assent_at_managed = 1; call assent_at_start('x:warm:b', null, null); "
+          "set @assent_at_managed = 1; call assent_at_start('assent:warm:b', null, null); "
           "update line set item = 0; insert into line values (2, 2); rollback; alter table line add w int");
-    at_do(resource, "call assent_at_start('x:column:b', null, null)");
+    at_do(resource, "call assent_at_start('assent:column:b', null, null)");
     at_fails(resource, "insert into line values (3, 3, 3)", "ZA004");
     at_do(resource, "rollback; set @assent_at_managed = null, @assent_at_xid = null");
 }
@@ -126,10 +126,10 @@ static void unreadable_routines_and_hidden_tables_are_flagged(void **state)
                         format_assumptions(AT_NO_HIDDEN_DATABASE));
     at_do(root, "create function hide() returns int deterministic begin insert into hidden values (1); "
                 "return 1; end");
-    AT_BRANCH(app, "x:hidden", "b", "update item set v = 0", "insert into `at`.hidden values (1)");
-    assert_string_equal(roll_back("x:hidden"), FLAGGED);
-    AT_BRANCH(app, "x:hide", "b", "insert into attempt values (`at`.hide())", "update item set v = 0");
-    assert_string_equal(roll_back("x:hide"), FLAGGED);
+    AT_BRANCH(app, "assent:hidden", "b", "update item set v = 0", "insert into `at`.hidden values (1)");
+    assert_string_equal(roll_back("assent:hidden"), FLAGGED);
+    AT_BRANCH(app, "assent:hide", "b", "insert into attempt values (`at`.hide())", "update item set v = 0");
+    assert_string_equal(roll_back("assent:hide"), FLAGGED);
     at_do(root, "drop function hide"); /* the checks of later tests would find it */
 }
 

@@ -235,7 +235,7 @@ static void values_of_every_type_come_back_exactly(void **state)
     const char *rows = at_table(conn, "kinds");
     at_do(conn, "set timestamp = default");
     at_do(conn, "set time_zone = default"); /* Berlin has two times 02:30 on that day */
-    at_begin(conn, "x:kinds");
+    at_begin(conn, "assent:kinds");
     at_do(conn, "delete from kinds where id % 3 = 0");
     for (int id = 0; id < 60; id++)
         write_row(conn, &seed, id % 2 == 0 ? "replace into" : "insert ignore into", id + id % 4 * 100);
@@ -243,7 +243,7 @@ static void values_of_every_type_come_back_exactly(void **state)
     at_do(conn, "commit");
     at_do(conn, "set time_zone = '+00:00'");
     assert_string_not_equal(at_do(conn, "checksum table kinds extended"), before);
-    at_call(conn, at_texts->restore, "x:kinds", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:kinds", "b", NULL);
     assert_string_equal(at_table(conn, "kinds"), rows);
     assert_string_equal(at_do(conn, "checksum table kinds extended"), before);
     at_do(conn, "set sql_mode = default");
@@ -257,12 +257,12 @@ static void replace_and_upserts_come_back(void **state)
     void *conn = *state;
     at_accounts(conn);
     const char *before = at_table(conn, "acc");
-    at_begin(conn, "x:replace");
+    at_begin(conn, "assent:replace");
     at_do(conn, "replace into acc values (1, 0, 'b'), (50, 1, 'c')"); /* each takes more than one row away */
     at_do(conn, "insert into acc values (5, 1, 'z'), (60, 1, 'y') on duplicate key update v = -1");
     at_do(conn, "update acc a join acc b on a.id = b.id + 1 set a.v = b.v + 1 where b.id > 5");
     at_do(conn, "commit");
-    at_call(conn, at_texts->restore, "x:replace", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:replace", "b", NULL);
     assert_string_equal(at_table(conn, "acc"), before);
 }
 
@@ -277,16 +277,16 @@ static void truncate_is_refused(void **state)
 static void a_branch_needs_a_transaction(void **state)
 {
     void *conn = *state;
-    at_call_fails(conn, at_db->begin, "x:auto", "b", "1", "ZA004");
+    at_call_fails(conn, at_db->begin, "assent:auto", "b", "1", "ZA004");
     at_accounts(conn);
     at_do(conn, "set autocommit = 0");
-    at_call(conn, at_db->begin, "x:auto", "b", "1");
+    at_call(conn, at_db->begin, "assent:auto", "b", "1");
     at_do(conn, "update acc set v = 1 where id = 1");
     at_do(conn, "commit");
     at_do(conn, "update acc set v = 2 where id = 2");
     at_do(conn, "commit");
     at_do(conn, "set autocommit = 1");
-    at_call(conn, at_texts->restore, "x:auto", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:auto", "b", NULL);
     assert_string_equal(at_do(conn, "select v from acc where id < 3 order by id"), "100\n2\n");
 }
 
@@ -296,7 +296,7 @@ static void who_says_the_end_need_not_be_watched(void **state)
     void *conn = *state;
     at_accounts(conn);
     for (int i = 0; i < 2; i++) {
-        const char *xid = i == 0 ? "x:quick-0" : "x:quick-1";
+        const char *xid = i == 0 ? "assent:quick-0" : "assent:quick-1";
         at_do(conn, "begin");
         at_call(conn, at_texts->begin, xid, "b", "1");
         at_do(conn, i == 0 ? "update acc set v = 1 where id = 1" : "update acc set v = 1 where id = 2");
@@ -313,9 +313,9 @@ static void who_says_the_end_need_not_be_watched(void **state)
     assert_string_equal(at_do(conn, "select v from acc where id < 4 order by id"), "100\n100\n2\n");
     /* who forgets it is found out at the latest when the branch has ended */
     at_do(conn, "begin");
-    at_call(conn, at_texts->begin, "x:quick-2", "b", "1");
+    at_call(conn, at_texts->begin, "assent:quick-2", "b", "1");
     at_do(conn, "commit");
-    at_call(conn, at_texts->clear, "[[\"x:quick-2\", \"b\"]]", NULL, NULL);
+    at_call(conn, at_texts->clear, "[[\"assent:quick-2\", \"b\"]]", NULL, NULL);
     at_do(conn, "begin");
     at_do(conn, "update acc set v = 3 where id = 3");
     at_do(conn, "commit");
@@ -329,13 +329,13 @@ static void who_forgets_the_end_holds_up_nobody(void **state)
     void *conn = *state;
     at_accounts(conn);
     for (int i = 0; i < 2; i++) {
-        const char *xid = i == 0 ? "x:forgot-0" : "x:forgot-1";
+        const char *xid = i == 0 ? "assent:forgot-0" : "assent:forgot-1";
         at_do(conn, "set @assent_at_managed = 1; begin");
         at_call(conn, at_texts->begin, xid, "b", "1");
         at_do(conn, "update acc set v = 1 where id = 1");
         at_do(conn, "commit");
         if (i == 0)
-            at_call(conn, at_texts->clear, "[[\"x:forgot-0\", \"b\"]]", NULL, NULL);
+            at_call(conn, at_texts->clear, "[[\"assent:forgot-0\", \"b\"]]", NULL, NULL);
         else
             at_call(conn, at_texts->restore, xid, "b", NULL);
         at_do(conn, "begin");
@@ -343,12 +343,12 @@ static void who_forgets_the_end_holds_up_nobody(void **state)
         at_do(conn, "commit");
         assert_int_equal(mysql_reset_connection(conn), 0);
         at_do(conn, "update acc set v = 3 where id = 2");
-        at_begin(conn, i == 0 ? "x:heir-0" : "x:heir-1");
+        at_begin(conn, i == 0 ? "assent:heir-0" : "assent:heir-1");
         at_do(conn, "update acc set v = 4 where id = 3");
         at_do(conn, "commit");
         assert_int_equal(mysql_reset_connection(conn), 0);
-        assert_non_null(strstr(at_fails(conn, "update acc set v = 5 where id = 3", "55P03"), "x:heir"));
-        at_call(conn, at_texts->restore, i == 0 ? "x:heir-0" : "x:heir-1", "b", NULL);
+        assert_non_null(strstr(at_fails(conn, "update acc set v = 5 where id = 3", "55P03"), "assent:heir"));
+        at_call(conn, at_texts->restore, i == 0 ? "assent:heir-0" : "assent:heir-1", "b", NULL);
         at_do(conn, "update acc set v = 6 where id = 3");
     }
     assert_string_equal(at_do(conn, "select v from acc where id < 4 order by id"), "1\n3\n6\n");
@@ -359,14 +359,14 @@ static void one_call_begins_and_one_ends_all(void **state)
     void *conn = *state;
     at_accounts(conn);
     const char *before = at_table(conn, "acc");
-    at_do(conn, "call assent_at_start('x:whole:b', null, null)");
+    at_do(conn, "call assent_at_start('assent:whole:b', null, null)");
     at_do(conn, "update acc set v = 1 where id = 1");
     at_do(conn, "call assent_at_commit()");
     at_do(conn, "update acc set v = 2 where id = 2"); /* of no branch */
     at_fails(conn, "update acc set v = 2 where id = 1", "55P03");
-    at_fails(conn, "call assent_at_start('x:whole:b', null, null)", "ZA001");
+    at_fails(conn, "call assent_at_start('assent:whole:b', null, null)", "ZA001");
     at_do(conn, "set transaction read write"); /* fails in a transaction */
-    at_call(conn, at_texts->restore, "x:whole", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:whole", "b", NULL);
     at_do(conn, "update acc set v = 100 where id = 2");
     assert_string_equal(at_table(conn, "acc"), before);
 }
@@ -382,12 +382,12 @@ static void keys_of_texts_and_several_columns_work(void **state)
           "insert into `odd ``name` values ('it''s', 1, 1, '2026-01-01'), ('\xc3\xa9', 2, 2, '2026-01-02'), "
           "(repeat('x', 200), 3, 3, '2026-01-03')");
     const char *before = at_table(conn, "`odd ``name`");
-    at_begin(conn, "x:odd");
+    at_begin(conn, "assent:odd");
     at_do(conn, "update `odd ``name` set v = 0, `key` = `key` + 1");
     at_do(conn, "delete from `odd ``name` where d = '2026-01-02'");
     at_do(conn, "commit");
     assert_non_null(strstr(at_fails(conn, "delete from `odd ``name` where `key` = 2", "55P03"), "\"it's\""));
-    at_call(conn, at_texts->restore, "x:odd", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:odd", "b", NULL);
     assert_string_equal(at_table(conn, "`odd ``name`"), before);
 }
 
@@ -402,14 +402,14 @@ static void any_account_may_write_branches(void **state)
     at_do(conn, "grant execute on procedure at.assent_at_begin to app");
     MYSQL *app = mysql_init(NULL);
     assert_non_null(mysql_real_connect(app, NULL, "app", NULL, "at", 0, server.socket, 0));
-    at_begin(app, "x:role");
+    at_begin(app, "assent:role");
     at_do(app, "update acc set v = 1");
     at_do(app, "commit");
     at_fails(app, "update acc set v = 2", "55P03");
-    at_call_fails(app, at_texts->restore, "x:role", "b", NULL, "42000");
+    at_call_fails(app, at_texts->restore, "assent:role", "b", NULL, "42000");
     at_fails(app, "delete from assent_at_lock", "42000");
     mysql_close(app);
-    at_call(conn, at_texts->restore, "x:role", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:role", "b", NULL);
     assert_string_equal(at_table(conn, "acc"), before);
 }
 
@@ -488,8 +488,8 @@ static void json_that_the_branch_did_not_change_keeps_its_types(void **state)
     at_enrol(conn, "priced");
     at_do(conn, "insert into priced values (1, 1, json_object('price', 2.50, 'at', now()))");
     const char *before = at_table(conn, "priced");
-    AT_BRANCH(conn, "x:priced", "b", "update priced set v = 7");
-    at_restore(conn, "x:priced");
+    AT_BRANCH(conn, "assent:priced", "b", "update priced set v = 7");
+    at_restore(conn, "assent:priced");
     assert_string_equal(at_table(conn, "priced"), before);
 }
 
@@ -501,10 +501,10 @@ static const char *roll_back(void *conn, const char *xid)
 static void json_that_loses_its_types_is_flagged(void **state)
 {
     void *conn = *state;
-    AT_BRANCH(conn, "x:decimal", "b", "delete from priced");
-    assert_string_equal(roll_back(conn, "x:decimal"), "UNRECORDED\n");
-    AT_BRANCH(conn, "x:double", "b", "update priced set j = '[]'");
-    assert_string_equal(roll_back(conn, "x:double"), "DONE\n");
+    AT_BRANCH(conn, "assent:decimal", "b", "delete from priced");
+    assert_string_equal(roll_back(conn, "assent:decimal"), "UNRECORDED\n");
+    AT_BRANCH(conn, "assent:double", "b", "update priced set j = '[]'");
+    assert_string_equal(roll_back(conn, "assent:double"), "DONE\n");
 }
 
 /* MySQL has 16 caches of open tables.  Their triggers pass from session to session, and must keep nothing. */
@@ -518,7 +518,7 @@ static void triggers_serve_one_session_after_another(void **state)
     at_enrol(conn, "shared");
     for (int i = 0; i < 51; i++) {
         void *session = connect_mariadb();
-        const char *xid = at_format("x:shared-%d", i), *before = at_table(conn, "shared");
+        const char *xid = at_format("assent:shared-%d", i), *before = at_table(conn, "shared");
         if (i % 3 == 0) {
             at_begin(session, xid);
             at_do(session, "update shared set v = v + 1");
@@ -549,9 +549,9 @@ static void a_trigger_that_exists_twice_does_no_harm(void **state)
                             "from assent_at_enrolled where tbl = 'twice'",
                             (const char *[]){"insert", "update", "delete"}[i], NULL, NULL));
     assert_string_equal(at_do(conn, count), "6\n");
-    AT_BRANCH(conn, "x:twice", "b", "update twice set v = v + 1", "delete from twice where id = 1",
+    AT_BRANCH(conn, "assent:twice", "b", "update twice set v = v + 1", "delete from twice where id = 1",
               "update twice set id = 1 where id = 2", "insert into twice values (2, 0)");
-    at_restore(conn, "x:twice");
+    at_restore(conn, "assent:twice");
     assert_string_equal(at_table(conn, "twice"), "1|1\n2|2\n3|3\n");
     at_enrol(conn, "twice");
     assert_string_equal(at_do(conn, count), "3\n");
@@ -574,17 +574,19 @@ static void an_ordinary_account_enrols_and_is_told_what_it_lacks(void **state)
     at_do(conn, "insert into 库存 values ('茶', 5)");
     at_enrol(conn, "库存");
     at_enrol(conn, "item");
-    at_do(conn, "call assent_at_start('x:shop:b', null, null); update 库存 set 数量 = 4; insert into item "
-                "values (1)");
+    at_do(conn,
+          "call assent_at_start('assent:shop:b', null, null); update 库存 set 数量 = 4; insert into item "
+          "values (1)");
     at_do(conn, "call assent_at_commit()");
     assert_non_null(strstr(at_fails(conn, "delete from 库存", "55P03"), "名称=\"茶\" of 库存 is held"));
     at_do(conn, "begin");
-    assert_non_null(strstr(at_call_fails(conn, at_db->begin, "x:shop", "c", "1", "ZA004"), "needs SELECT"));
+    assert_non_null(
+        strstr(at_call_fails(conn, at_db->begin, "assent:shop", "c", "1", "ZA004"), "needs SELECT"));
     at_do(conn, "rollback");
     at_do(root, "grant select on performance_schema.events_transactions_current to shop");
-    AT_BRANCH(conn, "x:shop", "c", "delete from 库存");
-    assert_string_equal(at_call(conn, at_texts->restore, "x:shop", "b", NULL),
-                        at_format("x:shop|b|DONE|%d\n", AT_NO_HIDDEN_DATABASE));
+    AT_BRANCH(conn, "assent:shop", "c", "delete from 库存");
+    assert_string_equal(at_call(conn, at_texts->restore, "assent:shop", "b", NULL),
+                        at_format("assent:shop|b|DONE|%d\n", AT_NO_HIDDEN_DATABASE));
     assert_string_equal(at_do(conn, "select *, (select count(*) from item) from 库存"), "茶|5|0\n");
     mysql_close(conn);
 }
@@ -629,7 +631,7 @@ int main(int argc, char **argv)
         .ask = ask_mariadb,
         .begin = "call assent_at_begin(?, ?, ?)",
         .waiting = "select count(*) from information_schema.innodb_trx where trx_state = 'LOCK WAIT'",
-        .intrude = "set @assent_at_restoring = 'x:dirty'",
+        .intrude = "set @assent_at_restoring = 'assent:dirty'",
         .repeatable = "start transaction with consistent snapshot",
         .seata = "set @assent_at_seata = 1",
         .older =

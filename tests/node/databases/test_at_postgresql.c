@@ -223,7 +223,7 @@ static void values_of_every_type_come_back_exactly(void **state)
     at_do(conn, "set timezone = 'Europe/Berlin'");
     at_do(conn, "set extra_float_digits = -5");
     at_do(conn, "set bytea_output = escape");
-    at_begin(conn, "x:kinds");
+    at_begin(conn, "assent:kinds");
     at_do(conn, "delete from kinds where id % 3 = 0");
     char *from = strstr(sql, " from generate_series");
     snprintf(from, sizeof sql - (size_t)(from - sql), "%s",
@@ -241,7 +241,7 @@ static void values_of_every_type_come_back_exactly(void **state)
     at_do(conn, "commit");
     at_do(conn, "reset all");
     at_do(conn, "set timezone = 'Asia/Kolkata'");
-    at_call(conn, at_texts->restore, "x:kinds", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:kinds", "b", NULL);
     at_do(conn, "reset all");
     at_do(conn, "set client_min_messages = error");
     assert_string_equal(at_do(conn, digest), before);
@@ -261,12 +261,12 @@ static void a_column_that_came_later_comes_back_exactly(void **state)
     at_do(conn, "set extra_float_digits = -5");
     at_do(conn, "set datestyle = 'SQL, DMY'");
     at_do(conn, "set timezone = 'Europe/Berlin'");
-    at_begin(conn, "x:overlapr");
+    at_begin(conn, "assent:overlapr");
     at_do(conn, "update later set f = 1, t = now()");
     at_do(conn, "commit");
     at_do(conn, "reset all");
     at_do(conn, "set client_min_messages = error");
-    at_call(conn, at_texts->restore, "x:overlapr", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:overlapr", "b", NULL);
     assert_string_equal(at_do(conn, "select md5(float8send(f)), md5(timestamptz_send(t)) from later"),
                         before);
 }
@@ -283,24 +283,25 @@ static void cascades_come_back(void **state)
     at_do(conn, "insert into mother select generate_series(1, 5)");
     at_do(conn, "insert into daughter select g, 1 + g % 5, 1 + g % 4 from generate_series(1, 20) g");
     const char *mothers = at_table(conn, "mother"), *daughters = at_table(conn, "daughter");
-    at_begin(conn, "x:cascade");
+    at_begin(conn, "assent:cascade");
     at_do(conn, "delete from mother where id in (1, 2)");
     at_do(conn, "update mother set id = 30 where id = 3");
     at_do(conn, "insert into mother values (6)");
     at_do(conn, "commit");
     assert_string_not_equal(at_table(conn, "daughter"), daughters);
-    at_call(conn, at_texts->restore, "x:cascade", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:cascade", "b", NULL);
     assert_string_equal(at_table(conn, "mother"), mothers);
     assert_string_equal(at_table(conn, "daughter"), daughters);
     /* a row that somebody else has added meanwhile is not swept away */
-    at_begin(conn, "x:swept");
+    at_begin(conn, "assent:swept");
     at_do(conn, "insert into mother values (7)");
     at_do(conn, "commit");
     at_do(conn, "insert into daughter values (100, 7, null)");
-    assert_non_null(strstr(at_call_fails(conn, at_texts->restore, "x:swept", "b", NULL, "ZA003"), "100"));
+    assert_non_null(
+        strstr(at_call_fails(conn, at_texts->restore, "assent:swept", "b", NULL, "ZA003"), "100"));
     assert_string_equal(at_do(conn, "select m from daughter where id = 100"), "7\n");
     at_do(conn, "delete from daughter where id = 100");
-    at_call(conn, at_texts->restore, "x:swept", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:swept", "b", NULL);
     assert_string_equal(at_table(conn, "mother"), mothers);
 }
 
@@ -318,14 +319,14 @@ static void partitions_come_back(void **state)
     at_do(conn, "insert into parts select g, case g % 2 when 0 then 'n' else 's' end, g from "
                 "generate_series(1, 9) g");
     const char *before = at_do(conn, "select tableoid::regclass, * from parts order by id");
-    at_begin(conn, "x:parts");
+    at_begin(conn, "assent:parts");
     at_do(conn, "update parts set region = 'n', v = 0 where id < 4");
     at_do(conn, "delete from parts_south");
     at_do(conn, "insert into parts values (1, 's', 8)");
     at_do(conn, "commit");
     at_fails(conn, "update parts set v = 0 where id = 1", "55P03");
     at_fails(conn, "insert into parts_south (id, region) values (5, 's')", "55P03");
-    at_call(conn, at_texts->restore, "x:parts", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:parts", "b", NULL);
     assert_string_equal(at_do(conn, "select tableoid::regclass, * from parts order by id"), before);
 }
 
@@ -344,13 +345,13 @@ static void sums_kept_by_triggers_come_back(void **state)
     at_enrol(conn, "item");
     at_enrol(conn, "total");
     at_do(conn, "insert into item values (1, 10), (2, 20)");
-    at_begin(conn, "x:sum");
+    at_begin(conn, "assent:sum");
     at_do(conn, "update item set v = v + 5");
     at_do(conn, "delete from item where id = 1");
     at_do(conn, "insert into item values (3, 30)");
     at_do(conn, "commit");
     assert_string_equal(at_table(conn, "total"), "1|55\n");
-    at_call(conn, at_texts->restore, "x:sum", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:sum", "b", NULL);
     assert_string_equal(at_table(conn, "total"), "1|30\n");
     assert_string_equal(at_table(conn, "item"), "1|10\n2|20\n");
 }
@@ -363,19 +364,19 @@ static void a_writer_may_wait_for_the_decision(void **state)
     at_accounts(conn);
     at_do(patient, "set assent_at.wait_ms = 60000");
     for (int i = 0; i < 2; i++) {
-        at_begin(conn, i == 0 ? "x:patient-0" : "x:patient-1");
+        at_begin(conn, i == 0 ? "assent:patient-0" : "assent:patient-1");
         at_do(conn, "update acc set v = v + 1 where id = 1");
         at_do(conn, "commit");
         if (i == 1)
-            at_begin(patient, "x:patient-2"); /* a branch may wait, too */
+            at_begin(patient, "assent:patient-2"); /* a branch may wait, too */
         assert_int_equal(PQsendQuery(patient, "update acc set v = v + 10 where id = 1"), 1);
         for (int n = 0;
              strcmp(at_do(conn, "select count(*) from pg_stat_activity where wait_event = 'PgSleep'"),
                     "0\n") == 0;
              n++)
             assert_true(n < 100000);
-        at_call(conn, at_texts->clear, i == 0 ? "[[\"x:patient-0\", \"b\"]]" : "[[\"x:patient-1\", \"b\"]]",
-                NULL, NULL);
+        at_call(conn, at_texts->clear,
+                i == 0 ? "[[\"assent:patient-0\", \"b\"]]" : "[[\"assent:patient-1\", \"b\"]]", NULL, NULL);
         PGresult *r = PQgetResult(patient);
         assert_string_equal(PQcmdStatus(r), "UPDATE 1");
         PQclear(r);
@@ -383,7 +384,7 @@ static void a_writer_may_wait_for_the_decision(void **state)
     }
     at_do(patient, "commit");
     PQfinish(patient);
-    at_call(conn, at_texts->restore, "x:patient-2", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:patient-2", "b", NULL);
     assert_string_equal(at_do(conn, "select v from acc where id = 1"), "112\n");
 }
 
@@ -401,14 +402,14 @@ static void a_branch_may_commit_while_another_is_taken_back(void **state)
     at_do(conn, "create trigger pause after update on slow for each row execute function pause()");
     at_enrol(conn, "slow");
     at_do(conn, "insert into slow values (1, 1)");
-    at_begin(conn, "x:overlap");
+    at_begin(conn, "assent:overlap");
     at_do(conn, "update slow set v = 2");
     at_do(conn, "commit");
     at_do(late, "begin");
-    at_call(late, at_db->begin, "x:overlap", "c", "1");
+    at_call(late, at_db->begin, "assent:overlap", "c", "1");
     at_do(late, "update acc set v = 1 where id = 1");
     at_do(conn, "select pg_advisory_lock(7)");
-    assert_int_equal(PQsendQuery(restorer, "select * from assent_at.restore('x:overlap', 'b')"), 1);
+    assert_int_equal(PQsendQuery(restorer, "select * from assent_at.restore('assent:overlap', 'b')"), 1);
     for (int n = 0; strcmp(at_do(conn, at_db->waiting), "0\n") == 0; n++)
         assert_true(n < 100000);
     at_do(late, "commit");
@@ -417,7 +418,7 @@ static void a_branch_may_commit_while_another_is_taken_back(void **state)
     assert_string_equal(PQresultErrorField(r, PG_DIAG_SQLSTATE), "55P03");
     PQclear(r);
     PQfinish(restorer);
-    at_call(conn, at_texts->restore, "x:overlap", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:overlap", "b", NULL);
     assert_string_equal(at_do(conn, "select s.v, a.v from slow s join acc a using (id)"), "1|100\n");
     at_do(conn, "drop trigger pause on slow");
     at_db->disconnect(late);
@@ -428,13 +429,13 @@ static void upserts_and_writing_queries_come_back(void **state)
     void *conn = *state;
     at_accounts(conn);
     const char *before = at_table(conn, "acc");
-    at_begin(conn, "x:upsert");
+    at_begin(conn, "assent:upsert");
     at_do(conn, "insert into acc select g, 0, null from generate_series(8, 14) g on conflict (id) do update "
                 "set v = -1");
     at_do(conn, "with gone as (delete from acc where id < 4 returning *) insert into acc select id + 40, v, "
                 "name from gone");
     at_do(conn, "commit");
-    at_call(conn, at_texts->restore, "x:upsert", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:upsert", "b", NULL);
     assert_string_equal(at_table(conn, "acc"), before);
 }
 
@@ -442,14 +443,14 @@ static void truncate_is_refused_while_rows_are_held(void **state)
 {
     void *conn = *state;
     at_accounts(conn);
-    at_begin(conn, "x:truncate");
+    at_begin(conn, "assent:truncate");
     at_fails(conn, "truncate acc", "ZA004");
     at_do(conn, "rollback");
-    at_begin(conn, "x:truncate");
+    at_begin(conn, "assent:truncate");
     at_do(conn, "update acc set v = 1 where id = 1");
     at_do(conn, "commit");
     at_fails(conn, "truncate acc", "55P03");
-    at_call(conn, at_texts->restore, "x:truncate", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:truncate", "b", NULL);
     at_do(conn, "truncate acc");
 }
 
@@ -460,18 +461,18 @@ static void clearing_reads_no_other_branches(void **state)
     (void)state;
     void *conn = connect_pq();
     /* Without a name, because the commit would check each branch that has one. */
-    at_do(conn, "insert into assent_at.branch (xid, branch, state, token) select 'x:open' || i, "
+    at_do(conn, "insert into assent_at.branch (xid, branch, state, token) select 'assent:open' || i, "
                 "case i when 7 then 'b' else '' end, 1, 0 from generate_series(1, 5000) i");
     at_do(conn, "analyze assent_at.branch");
     at_do(conn, "begin");
-    at_call(conn, at_texts->clear, "[[\"x:open7\", \"b\"]]", NULL, NULL);
+    at_call(conn, at_texts->clear, "[[\"assent:open7\", \"b\"]]", NULL, NULL);
     long read = strtol(at_do(conn, "select idx_tup_fetch + seq_tup_read from pg_stat_xact_user_tables "
                                    "where schemaname = 'assent_at' and relname = 'branch'"),
                        NULL, 10);
     if (read > 50)
         fail_msg("%ld rows were read", read);
     at_do(conn, "commit");
-    at_do(conn, "delete from assent_at.branch where xid like 'x:open%'");
+    at_do(conn, "delete from assent_at.branch where xid like 'assent:open%'");
     disconnect_pq(conn);
 }
 
@@ -484,14 +485,14 @@ static void any_role_may_write_branches(void **state)
     at_do(conn, "grant select, insert, update, delete on acc to app");
     at_do(app, "set role app");
     at_do(app, "set search_path = ''");
-    at_begin(app, "x:role");
+    at_begin(app, "assent:role");
     at_do(app, "update public.acc set v = 1");
     at_do(app, "commit");
     at_fails(app, "update public.acc set v = 2", "55P03");
-    at_call_fails(app, at_texts->restore, "x:role", "b", NULL, "42501");
+    at_call_fails(app, at_texts->restore, "assent:role", "b", NULL, "42501");
     at_fails(app, "delete from assent_at.lock", "42501");
     PQfinish(app);
-    at_call(conn, at_texts->restore, "x:role", "b", NULL);
+    at_call(conn, at_texts->restore, "assent:role", "b", NULL);
     assert_string_equal(at_table(conn, "acc"), before);
 }
 
@@ -528,7 +529,7 @@ int main(void)
         .ask = ask_pq,
         .begin = "select assent_at.begin($1, $2, $3::bigint)",
         .waiting = "select count(*) from pg_locks where not granted",
-        .intrude = "select set_config('assent_at.restoring', 'x:dirty', false)",
+        .intrude = "select set_config('assent_at.restoring', 'assent:dirty', false)",
         .repeatable = "begin isolation level repeatable read",
         .seata = "set assent_at.seata = 'yes'",
         .older = "create or replace function assent_at.check_1() returns trigger language plpgsql as "

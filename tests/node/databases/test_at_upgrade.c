@@ -108,7 +108,7 @@ static void rollbacks_upgrade_the_database_first(void **state)
     int succeeded = 0;
     install_release_2();
     for (int i = 0; i < TOGETHER; i++) {
-        snprintf(xid[i], sizeof xid[i], "open-%d", i);
+        snprintf(xid[i], sizeof xid[i], "assent:open-%d", i);
         snprintf(payload[i], sizeof payload[i], "{\"id\": %d}", i);
         b[i] = debit(xid[i], payload[i]);
         expect_success(world_call(SM_OP_TRY, &b[i]));
@@ -204,7 +204,7 @@ static void all_of_it_works_behind_a_pooler(void **state)
     expect_success(upgrade());
     assert_int_equal(count_outdated_tables(), 0);
     for (int i = 0; i < TOGETHER; i++) {
-        snprintf(xid[i], sizeof xid[i], "pooled-%d", i);
+        snprintf(xid[i], sizeof xid[i], "assent:pooled-%d", i);
         snprintf(payload[i], sizeof payload[i], "{\"id\": %d}", i);
         b[i] = debit(xid[i], payload[i]);
         world_start(SM_OP_TRY, &b[i], 60000, &got[i]);
