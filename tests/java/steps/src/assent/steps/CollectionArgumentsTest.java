@@ -34,6 +34,30 @@ class CollectionArgumentsTest {
         }
     }
 
+    static class Labels {
+        @SagaStep(compensate = "remove")
+        public void add(Map<String, Object> labels, Collection<String> names) {
+        }
+
+        void remove(Map<String, Object> labels, Collection<String> names) {
+            assertEquals(List.of("a"), labels.get("names"));
+        }
+    }
+
+    @Test
+    void onlyASetThatBecomesAListCausesAWarning() {
+        try (ConfigurableApplicationContext context = DeclarationTest.start(c -> {
+            c.registerBean(Labels.class);
+            c.registerBean(StepTester.class);
+        })) {
+            for (Collection<String> names : List.of(List.of("a"), Set.of("a"))) {
+                assertEquals(names instanceof Set, StepsTest.collectWarnings("assent.spring", "This may be",
+                        () -> context.getBean(StepTester.class).rollBack(() -> context.getBean(Labels.class)
+                                .add(Map.of("names", names), Set.of("a")))).toString().contains("loses that it is a set"));
+            }
+        }
+    }
+
     @Test
     void aSetStaysASetAndAListAList() {
         try (ConfigurableApplicationContext context = DeclarationTest.start(c -> {

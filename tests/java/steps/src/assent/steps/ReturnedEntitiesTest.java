@@ -8,12 +8,14 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.spring.steps.SagaStep;
+import assent.spring.steps.StepTester;
 import jakarta.persistence.CascadeType;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.FetchType;
 import jakarta.persistence.Id;
+import jakarta.persistence.LockModeType;
 import jakarta.persistence.ManyToOne;
 import jakarta.persistence.OneToMany;
 import jakarta.persistence.Table;
@@ -27,8 +29,12 @@ import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
+import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.annotation.Isolation;
 import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.support.TransactionTemplate;
 
 /** What a caller changes in the associations of a step's result is lost, because that entity is detached. */
 class ReturnedEntitiesTest {
@@ -94,6 +100,35 @@ class ReturnedEntitiesTest {
             piece.weight -= 10;
             entities.merge(piece);
         }
+
+        @SagaStep(compensate = "restore")
+        public int stack(int id, String undo) {
+            if (undo.equals("remove")) {
+                Piece piece = new Piece();
+                piece.id = id;
+                entities.persist(piece);
+                entities.flush();
+            }
+            return (entities.find(Piece.class, id).weight += 10) - 10;
+        }
+
+        void restore(int id, String undo, int before) {
+            Piece piece = entities.find(Piece.class, id, LockModeType.PESSIMISTIC_WRITE);
+            piece.weight = undo.equals("subtract") ? piece.weight - 10 : before;
+            if (undo.equals("remove")) {
+                entities.remove(piece);
+            }
+        }
+
+        @SagaStep(compensate = "unscan")
+        public Piece scan(int id) {
+            Piece proxy = entities.getReference(Piece.class, id);
+            proxy.scan();
+            return proxy;
+        }
+
+        void unscan(int id) {
+        }
     }
 
     static class Dispatcher {
@@ -108,7 +143,8 @@ class ReturnedEntitiesTest {
         Service.connect(POSTGRESQL).execute("create table returned_parcel (id int primary key, loads int, label_id int); "
                 + "create table piece (id int primary key, parcel_id int, weight int, scans int default 0)");
         s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a",
-                "spring.main.sources=" + Depot.class.getName() + "," + Dispatcher.class.getName(),
+                "spring.main.sources=" + Depot.class.getName() + "," + Dispatcher.class.getName() + ","
+                        + StepTester.class.getName(),
                 "assent.propagation.unseen-writes=warn");
         s.jta.setIntendedWork(Set.of());
         entities = SharedEntityManagerCreator.createSharedEntityManager(s.context.getBean(EntityManagerFactory.class));
@@ -142,6 +178,51 @@ class ReturnedEntitiesTest {
         assertEquals(weight != 1 + later, warnings.toString().contains("a later change of " + Piece.class.getName() + ".weight"));
         assertEquals(weight,
                 Service.connect(POSTGRESQL).queryForObject("select weight from piece where id = ?", Integer.class, id));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"restore, 0, 0", "subtract, 7, 7", "remove, 0, 0", "restore, 7, 0", "remove, 7, 0"})
+    void aCompensationThatDiscardsALaterChangeCausesAWarning(String undo, int later, int weight) {
+        int id = openAccount(POSTGRESQL);
+        if (!undo.equals("remove")) {
+            Service.connect(POSTGRESQL).execute("insert into piece values (" + id + ", null, 0)");
+        }
+        ((Set<?>) new DirectFieldAccessor(s.context.getBean(StepTester.class)).getPropertyValue("runner.doubts.warned")).clear();
+        List<String> warnings = StepsTest.collectWarnings("assent.spring", "", () -> Service.awaitEnd(s.run(false, () -> {
+            s.context.getBean(Depot.class).stack(id, undo);
+            Service.connect(POSTGRESQL).update("update piece set weight = weight + ? where id = ?", later, id);
+        })));
+        assertEquals(weight != later, warnings.toString().contains("discards a later change of " + Piece.class.getName()));
+        assertEquals(weight, Service.connect(POSTGRESQL).queryForObject("select coalesce(sum(weight), 0) from piece where id = ?",
+                Integer.class, id));
+    }
+
+    @Test
+    void aLostChangeOfAReturnedProxyIsRefused() {
+        int id = openAccount(POSTGRESQL);
+        Service.connect(POSTGRESQL).update("insert into piece values (?, null, 1)", id);
+        Depot depot = s.context.getBean(Depot.class);
+        s.run(true, () -> depot.scan(id));
+        s.run(true, () -> {
+            Piece piece = depot.scan(id);
+            piece.scan();
+            entities.merge(piece);
+        });
+        assertEquals(3, Service.connect(POSTGRESQL).queryForObject("select scans from piece where id = ?", Integer.class, id));
+        assertTrue(assertThrows(IllegalStateException.class, () -> s.run(true, () -> depot.scan(id).scan())).getMessage()
+                .contains("has changed the field scans"));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"REPEATABLE_READ, false", "READ_COMMITTED, true"})
+    void anOverwrittenNumberCausesAWarningUnlessTheServerRefusesALoss(Isolation level, boolean isReported) {
+        int id = openAccount(POSTGRESQL);
+        TransactionTemplate caller = new TransactionTemplate(s.context.getBean(PlatformTransactionManager.class));
+        caller.setIsolationLevel(level.value());
+        int overwrite = Shop.store(() -> s.jdbc().update("update account set balance = ? where id = ?",
+                s.jdbc().queryForObject("select balance from account where id = ?", Integer.class, id) + 1, id));
+        assertEquals(isReported, StepsTest.collectWarnings("assent.spring", "", () -> caller.executeWithoutResult(
+                status -> s.stock.delegate(overwrite, overwrite))).toString().contains("reads a number of account"));
     }
 
     @Test

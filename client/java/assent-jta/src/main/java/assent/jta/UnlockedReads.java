@@ -95,7 +95,8 @@ final class UnlockedReads {
         }
         if (step != null) {
             Matcher changes = (inserts ? UPSERT : UPDATE).matcher(text);
-            if (changes.matches() && overwritesNumber(table, changes.group(1), reads)) {
+            if (changes.matches() && overwritesNumber(table, changes.group(1), reads)
+                    && !(session.isPostgresql() && tables.keepsSnapshot())) { // then a concurrent change fails the update
                 step.doubt().logOnce("it or its callback reads a number of " + table + " without a lock and then overwrites it, "
                         + "so it may lose a concurrent change. Add to the column in SQL, or read it with SELECT FOR UPDATE");
             }

@@ -48,6 +48,8 @@ public final class Comparison {
                     + "its callbacks do not get. Declare that class, or pass a plain collection or map"),
             new Property(Comparison::losesOrder,
                     "the order of a map or set. Declare it as Map, Set or its own class, or pass a list"),
+            new Property((value, copy) -> value instanceof Set && copy instanceof List,
+                    "that it is a set, so its callbacks get a list, which accepts duplicates. Declare it as Set, or pass a list"),
             new Property(Comparison::losesFieldsOfKeys, "the fields of a map's key that its text lacks. Pass a list of records"),
             compare(ByteBuffer.class, bytes -> List.of(bytes.order(), bytes.position()),
                     "the byte order or position of a ByteBuffer. Pass its values, or a byte[]"),

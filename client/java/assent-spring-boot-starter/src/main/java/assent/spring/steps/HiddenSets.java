@@ -25,7 +25,8 @@ import java.util.function.Predicate;
 
 /**
  * Restores the sets that are declared as {@code Collection}, of which Jackson would make lists. Their JSON pointers are stored
- * beside the value, so that every version can read the payloads of every other.
+ * beside the value, so that every version can read the payloads of every other. One that is declared as {@code Object} stays a
+ * list, because a callback may cast it to that.
  */
 final class HiddenSets {
     private final ObjectMapper mapper;

@@ -59,7 +59,7 @@ final class ReturnedAssociations {
             collections.add(new Members(value, members));
         }
         for (Object each : members) {
-            Object member = isProxy(each) && Hibernate.isInitialized(each) ? Hibernate.unproxy(each) : each;
+            Object member = unwrapProxy(each);
             if (isEntity(member) && seen.size() < ENTITIES_MAX && seen.add(member)) {
                 fields.addAll(StepEntities.listValues(new Object[] {member}, 0));
             }
@@ -118,6 +118,11 @@ final class ReturnedAssociations {
         Object value = ReflectionUtils.getField(field, entity);
         return new ArrayList<>(value instanceof Map<?, ?> map ? map.values()
                 : value instanceof Collection<?> elements ? elements : List.of());
+    }
+
+    /** A proxy that is not loaded stays, because any use of it fails. */
+    static Object unwrapProxy(Object value) {
+        return isProxy(value) && Hibernate.isInitialized(value) ? Hibernate.unproxy(value) : value;
     }
 
     private static boolean isProxy(Object value) {

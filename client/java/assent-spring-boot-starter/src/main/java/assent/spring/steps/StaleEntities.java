@@ -19,6 +19,8 @@ import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.event.service.spi.EventListenerRegistry;
 import org.hibernate.event.spi.EventType;
+import org.hibernate.event.spi.PostInsertEvent;
+import org.hibernate.event.spi.PostInsertEventListener;
 import org.hibernate.event.spi.PostLoadEvent;
 import org.hibernate.event.spi.PreUpdateEvent;
 import org.hibernate.event.spi.PreUpdateEventListener;
@@ -59,6 +61,9 @@ public final class StaleEntities {
                 events.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(event -> {
                     check.checkUpdate(event, factory);
                     check.updateResults(event);
+                    if (event.getOldState() != null) {
+                        check.noteValues(event.getPersister(), event.getId(), event.getOldState(), event.getState());
+                    }
                     return false;
                 });
                 events.getEventListenerGroup(EventType.POST_LOAD).appendListener(event -> {
@@ -70,8 +75,20 @@ public final class StaleEntities {
                     check.noteFirstWrite(event.getEntity());
                     return false;
                 });
+                events.getEventListenerGroup(EventType.POST_INSERT).appendListener(new PostInsertEventListener() {
+                    @Override
+                    public void onPostInsert(PostInsertEvent event) {
+                        check.noteValues(event.getPersister(), event.getId(), null, event.getState());
+                    }
+
+                    @Override
+                    public boolean requiresPostCommitHandling(EntityPersister persister) {
+                        return false;
+                    }
+                });
                 events.getEventListenerGroup(EventType.PRE_DELETE).appendListener(event -> {
                     check.checkDeletion(event.getPersister(), event.getId());
+                    check.noteValues(event.getPersister(), event.getId(), event.getDeletedState(), null);
                     return false;
                 });
             });
@@ -124,6 +141,23 @@ public final class StaleEntities {
         return ((Written) jta.getResource(Written.class)).entities.add(entity);
     }
 
+    /** A state is null if the row does not exist. A version changes with any other field. */
+    private void noteValues(EntityPersister persister, Object id, Object[] before, Object[] after) {
+        if (jta.isActive() && jta.getResource(ReplacedValues.class) instanceof ReplacedValues replaced) {
+            String[] names = persister.getPropertyNames();
+            for (int i = 0; i < names.length; i++) {
+                if (persister.getPropertyUpdateability()[i] && !isVersion(persister, names[i])) {
+                    replaced.noteChange(new ReplacedValues.Cell(persister.getEntityName() + "." + names[i], id),
+                            before == null ? ReplacedValues.NO_ROW : before[i], after == null ? ReplacedValues.NO_ROW : after[i]);
+                }
+            }
+        }
+    }
+
+    private static boolean isVersion(EntityPersister persister, String field) {
+        return persister.isVersioned() && persister.getVersionMapping().getPartName().equals(field);
+    }
+
     private void checkDeletion(EntityPersister persister, Object id) {
         if (jta.isActive() && jta.getResource(CallerEntities.class) instanceof CallerEntities caller
                 && noteChange(caller, persister, id)) {
@@ -159,7 +193,7 @@ public final class StaleEntities {
     private static boolean isChanged(PreUpdateEvent event, String field) {
         EntityPersister persister = event.getPersister();
         int index = List.of(persister.getPropertyNames()).indexOf(field);
-        if (index < 0 || persister.isVersioned() && persister.getVersionMapping().getPartName().equals(field)) {
+        if (index < 0 || isVersion(persister, field)) {
             return false;
         }
         Type type = persister.getPropertyTypes()[index];

@@ -111,6 +111,7 @@ final class StepCallbacks {
             if (callback.takesResult() && BootClasses.HAS_JPA) {
                 StepEntities.watchGivenResult(arguments[method.parameterKeys.size()], doubt, runner.jta);
             }
+            ReplacedValues replaced = doubt.compensates() && result.has("replaced") ? runner.watchValues(call.branch()) : null;
             if (callback.takesStep()) {
                 arguments[arguments.length - 1] = current;
             }
@@ -132,6 +133,11 @@ final class StepCallbacks {
                     overwrites.requireFresh();
                     if (committed) {
                         runner.compensations.checkCallback(step, call, token, changes, doubt);
+                    }
+                    if (replaced != null) {
+                        replaced.compareRecords(result.get("replaced"), field -> doubt.logOnce("its compensation discards a "
+                                + "later change of " + field + " by restoring its old value or deleting its row. Apply the "
+                                + "inverse change, or first check that the row has the step's value"));
                     }
                 });
             }

@@ -202,7 +202,8 @@ final class StepEntities {
     static List<Value> listValues(Object[] arguments, int depth) {
         List<Value> values = new ArrayList<>();
         for (Object argument : arguments) {
-            for (Object each : argument instanceof Collection<?> elements ? elements : Collections.singleton(argument)) {
+            for (Object member : argument instanceof Collection<?> elements ? elements : Collections.singleton(argument)) {
+                Object each = ReturnedAssociations.unwrapProxy(member);
                 if (each != null && each.getClass().isAnnotationPresent(Entity.class)) {
                     ReflectionUtils.doWithFields(each.getClass(), field -> values.add(new Value(each, field, depth)),
                             StepEntities::isPersistent);
@@ -251,7 +252,8 @@ final class StepEntities {
     static Object findStored(Object entity, ListableBeanFactory beans) {
         EntityManagerFactory unit = findUnit(entity, beans).orElse(null);
         Object id = unit == null ? null : unit.getPersistenceUnitUtil().getIdentifier(entity);
-        return id == null ? null : SharedEntityManagerCreator.createSharedEntityManager(unit).find(entity.getClass(), id);
+        return id == null ? null : ReturnedAssociations.unwrapProxy(
+                SharedEntityManagerCreator.createSharedEntityManager(unit).find(entity.getClass(), id));
     }
 
     static Optional<EntityManagerFactory> findUnit(Object entity, ListableBeanFactory beans) {

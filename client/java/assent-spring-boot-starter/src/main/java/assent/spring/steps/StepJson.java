@@ -17,11 +17,13 @@ import com.fasterxml.jackson.databind.deser.BeanDeserializerBase;
 import com.fasterxml.jackson.databind.deser.DefaultDeserializationContext;
 import com.fasterxml.jackson.databind.json.JsonMapper;
 import com.fasterxml.jackson.databind.module.SimpleModule;
+import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Type;
+import java.nio.charset.StandardCharsets;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -34,6 +36,8 @@ import org.springframework.util.ClassUtils;
 /** The arguments and results of steps as JSON. A value that a callback would not get back as it is causes an exception. */
 final class StepJson {
     private static final System.Logger LOG = System.getLogger("assent.spring");
+    /** A larger result leaves no space for the records of {@link ReplacedValues}. */
+    private static final int RESULT_BYTES_MAX = 60_000;
 
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
     private final JsonMapper mapper;
@@ -149,11 +153,16 @@ final class StepJson {
         }
     }
 
-    /** The cluster cannot tell a bare null from no result. */
-    JsonNode encodeResult(StepMethod step, Object result) {
+    /** The cluster cannot tell a bare null from no result. {@code replaced} may be null. */
+    JsonNode encodeResult(StepMethod step, Object result, ReplacedValues replaced) {
         ObjectNode stored = createObject();
-        return stored.set("value", encode(step, "result", step.resultType, result, ignored -> { },
+        stored.set("value", encode(step, "result", step.resultType, result, ignored -> { },
                 pointer -> stored.withArray("/sets").add(pointer)));
+        Map<String, String> records = replaced == null ? Map.of() : replaced.listRecords();
+        if (!records.isEmpty() && stored.toString().getBytes(StandardCharsets.UTF_8).length < RESULT_BYTES_MAX) {
+            records.forEach(stored.putObject("replaced")::put);
+        }
+        return stored;
     }
 
     /** The array has {@code size} elements, of which the first are the stored arguments. */
@@ -183,11 +192,12 @@ final class StepJson {
     private JsonNode encode(StepMethod step, String what, Type type, Object value, Consumer<Object> visitor,
             Consumer<String> sets) {
         JsonNode encoded;
+        ArrayNode pointers = mapper.createArrayNode();
         ByteArrayOutputStream text = new ByteArrayOutputStream();
         try (HiddenSets.Generator generator = new HiddenSets.Generator(mapper.createGenerator(text))) {
             mapper.writerFor(mapper.constructType(type)).writeValue(generator, value);
             encoded = parse(text.toByteArray());
-            hiddenSets.selectPointers(type, encoded, generator.pointers).forEach(sets);
+            hiddenSets.selectPointers(type, encoded, generator.pointers).forEach(sets.andThen(pointers::add));
         } catch (IOException e) {
             throw new IllegalArgumentException("cannot write the " + what + " of the step " + step.name + " as JSON: "
                     + e.getMessage(), e);
@@ -199,7 +209,7 @@ final class StepJson {
                 LOG.log(Level.WARNING, "This may be a mistake: {0}", "the " + what + " of the step " + step.name + " loses "
                         + loss.explanation());
             }
-        }).findDifference(value, decode(step, what, type, encoded));
+        }).findDifference(value, restore(step, what, type, encoded, pointers));
         if (difference != null) {
             throw new IllegalArgumentException("the " + what + " of the step " + step.name + " would not reach its callbacks "
                     + "unchanged as JSON: the value" + difference + ". Declare its exact type, remove "

@@ -107,6 +107,7 @@ final class StepRunner {
                 }
                 jta.putResource(Overwrites.class, new Overwrites(doubt));
                 jta.putResource(StepMethod.class, method);
+                ReplacedValues replaced = method.cancel.takesResult() ? watchValues(attempt.branch()) : null;
                 Object value = runMethod(method, attempt.branch(), call);
                 if (!jta.getRollbackOnly()) {
                     json.requireUnchanged(method, call.getArguments(), payload.get("arguments"));
@@ -120,7 +121,7 @@ final class StepRunner {
                     checkListeners(doubt::warn);
                     runAfterListeners(() -> checkListeners(doubt::logOnce)); // the checks of assent.strict=all are fixed
                     if (method.keepsResult()) {
-                        runAfterListeners(() -> attempt.keepResult(json.encodeResult(method, value)));
+                        runAfterListeners(() -> attempt.keepResult(json.encodeResult(method, value, replaced)));
                     }
                     if (BootClasses.HAS_JPA) {
                         owners.addAll(StepEntities.findOwners(value));
@@ -145,6 +146,13 @@ final class StepRunner {
             }
             throw e;
         }
+    }
+
+    /** Call it in the transaction of a step or its compensation. */
+    ReplacedValues watchValues(String branch) {
+        ReplacedValues replaced = new ReplacedValues(text -> transactions.deriveKeys("value " + text, branch).get(0));
+        jta.putResource(ReplacedValues.class, replaced);
+        return replaced;
     }
 
     /** The text of any other exception, or one that quotes a cause, may contain business data. */
