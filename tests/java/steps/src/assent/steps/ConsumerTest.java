@@ -559,6 +559,18 @@ class ConsumerTest {
                                 deliverInOwn(createId(), () -> work.forEach(Shop::run), NOTHING);
                             })).toString().contains("the failure of its last write"));
                 }
+                Code refuseCommit = () -> TransactionSynchronizationManager.registerSynchronization(
+                        new TransactionSynchronization() {
+                            @Override
+                            public void beforeCommit(boolean readOnly) {
+                                throw new ArithmeticException();
+                            }
+                        });
+                assertEquals(List.of(), collectWarnings("assent.spring", "This may be", () -> deliver(() -> {
+                    consumer.consume(createId(), credit, NOTHING);
+                    assertThrows(ArithmeticException.class, () -> deliverInOwn(createId(),
+                            () -> List.of(credit, fail, refuseCommit).forEach(Shop::run), NOTHING));
+                })));
             }
             for (int checks : database.equals(MARIADB) ? List.of(1, 0) : List.<Integer>of()) {
                 consumer.run("create or replace table card (id int primary key)");

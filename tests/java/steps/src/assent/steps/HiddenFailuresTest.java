@@ -24,6 +24,7 @@ import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.LockModeType;
 import java.io.IOException;
+import java.sql.Connection;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -31,6 +32,9 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.springframework.http.ResponseEntity;
+import org.springframework.jdbc.datasource.DataSourceTransactionManager;
+import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -122,6 +126,39 @@ class HiddenFailuresTest {
 
     private void assertNamesTimeout(Code work) {
         assertRefused("can only roll back, so no entity can be loaded.*it has timed out", () -> runUntilTimeout(work));
+    }
+
+    @Test
+    void aClosedConnectionNamesTheTimeout() {
+        assertRefused("closed, because its transaction has timed out", () -> runUntilTimeout(() -> {
+            Connection connection = DataSourceUtils.getConnection(s.jdbc().getDataSource());
+            Service.await("the loss of the connection", connection::isClosed);
+            s.jdbc().update("update account set balance = 0 where id = ?", account);
+        }));
+    }
+
+    @Test
+    void aVoteNamesALostConnection() {
+        assertRefused("the connection to a database has been lost", () -> s.run(true, () -> s.call(s, () -> {
+            s.stock.add(account, 1, Way.JDBC);
+            Service.connect(POSTGRESQL).execute("select pg_terminate_backend("
+                    + s.jdbc().queryForObject("select pg_backend_pid()", Integer.class) + ", 60000)");
+        })));
+    }
+
+    @Test
+    void aWriteThatAnotherManagerDoesNotCoverIsReportedAtItsRollback() {
+        TransactionTemplate other = new TransactionTemplate(new DataSourceTransactionManager(
+                new DriverManagerDataSource(POSTGRESQL)));
+        for (boolean commits : List.of(true, false)) {
+            assertWarns(s, commits ? null : "assent that it does not cover", () -> other.executeWithoutResult(status -> {
+                s.jdbc().update("update account set balance = balance + 1 where id = ?", account);
+                if (!commits) {
+                    status.setRollbackOnly();
+                }
+            }));
+        }
+        assertEquals(4, readBalance(POSTGRESQL, account));
     }
 
     @Test

@@ -9,6 +9,8 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
 import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
@@ -16,6 +18,9 @@ import java.net.http.HttpResponse;
 import java.util.List;
 import java.util.Set;
 import org.junit.jupiter.api.Test;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.support.TransactionTemplate;
 import org.springframework.web.client.RestTemplate;
 
 /** Requests that report success, or are ignored, although the work that their caller expects has not been done. */
@@ -51,10 +56,28 @@ class RequiredPathsTest {
                     () -> new RestTemplate().postForEntity(s.url + "/run/" + store(credit), null, String.class))) {
                 assertWarns(s, "is not intercepted", () -> s.run(false, plain));
                 assertWarns(s, null, () -> s.run(true, plain));
+                assertWarns(s, "may roll back with its caller", () -> s.run(false, () -> s.call(s, plain)));
             }
             assertWarns(s, null, () -> s.run(false, () -> s.call(s, () -> { })));
             assertWarns(s, null, () -> s.run(false, () -> post(s.url.replace("127.0.0.1", "localhost") + "/missing")));
-            assertEquals(8, Service.readBalance(POSTGRESQL, account));
+            assertEquals(12, Service.readBalance(POSTGRESQL, account));
+        }
+    }
+
+    @Test
+    void aChangeThatAReadOnlyMethodOfAPostDropsIsReported() {
+        try (Service s = start("/other")) {
+            s.jta.setIntendedWork(Set.of());
+            int account = Service.openAccount(POSTGRESQL);
+            EntityManager entities = SharedEntityManagerCreator.createSharedEntityManager(
+                    s.context.getBean(EntityManagerFactory.class));
+            TransactionTemplate lookup = new TransactionTemplate(s.context.getBean(PlatformTransactionManager.class));
+            lookup.setReadOnly(true);
+            for (int amount : List.of(0, 1)) {
+                assertWarns(s, amount == 0 ? null : "the caller of its joined request commits", () -> s.run(true, () -> s.call(s,
+                        () -> lookup.execute(status -> entities.find(Shop.Account.class, account).balance += amount))));
+            }
+            assertEquals(0, Service.readBalance(POSTGRESQL, account));
         }
     }
 

@@ -274,6 +274,7 @@ class WrittenTablesTest {
 
     private void checkTruncate() {
         Throwable error = assertThrows(DataAccessException.class, () -> s.run(true, () -> run("truncate table journal")));
+        assertTrue(error.getCause().getMessage().contains("would commit"));
         assertTrue(error.getCause().getSuppressed()[0].getMessage().contains("would commit"));
     }
 

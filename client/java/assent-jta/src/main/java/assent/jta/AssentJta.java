@@ -279,6 +279,11 @@ public final class AssentJta
         return isJoined() || isInStep() || isActive() && activeTransaction().isOfGuard;
     }
 
+    /** Not part of the API. Whether the thread's transaction is that of a joined request that may change data, such as a POST. */
+    public boolean isChangingRequest() {
+        return requireTransaction().isChangingRequest;
+    }
+
     /** Not part of the API. An estimate for the thread's transaction. */
     public boolean hasChangedRows() {
         return requireTransaction().listTableWatches().stream().anyMatch(TableWatch::hasChangedRows);

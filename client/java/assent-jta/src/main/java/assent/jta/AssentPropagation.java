@@ -446,6 +446,7 @@ public final class AssentPropagation {
             this.transaction = transaction;
             this.header = header;
             this.safe = safe;
+            transaction.isChangingRequest = !safe;
         }
 
         /** Call it before the handler, with the request's {@link #WRITTEN_TABLES_HEADER} or null. */
@@ -660,6 +661,8 @@ public final class AssentPropagation {
                     : error instanceof SQLException sql && FAILED_TRANSACTION.equals(sql.getSQLState())
                             ? "the handler has caught an SQL error, after which PostgreSQL can only roll back. Let it pass, or "
                                     + "use a savepoint; see the log of the service"
+                    : error instanceof SQLException sql && String.valueOf(sql.getSQLState()).matches("08.*|57P.*")
+                            ? "the connection to a database has been lost; see the log of the service"
                     : error.getCause() != null ? describe(error.getCause())
                     : error instanceof SetRollbackOnlyException ? "a transactional method has failed "
                             + (first == null ? "or asked for a rollback" : "with " + first.getClass().getSimpleName())

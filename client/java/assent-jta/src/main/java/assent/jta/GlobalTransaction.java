@@ -105,6 +105,8 @@ final class GlobalTransaction implements Transaction {
     private volatile XAException incompleteRollback;
     private volatile AssentException deadlock;
     private volatile boolean expired;
+    /** It is that of a joined request whose method may change data. */
+    boolean isChangingRequest;
     private volatile boolean uncertain;
     /** It is nested and has voted, so this process does not learn its outcome. */
     private volatile boolean voted;
@@ -166,6 +168,10 @@ final class GlobalTransaction implements Transaction {
     /** The queries after the last write do not count. If no statement has evidently written, any of them may have. */
     int countLocalTransactions() {
         return listTableWatches().stream().anyMatch(TableWatch::hasChangedRows) ? transactionsBeforeQueries : localTransactions;
+    }
+
+    boolean hasExpired() {
+        return expired;
     }
 
     /** A timeout cancels the statements before it marks the transaction. */
@@ -233,10 +239,12 @@ final class GlobalTransaction implements Transaction {
                     + "lacks its transaction, so that its work commits by itself. Keep AssentHttpInterceptor among the "
                     + "client's interceptors, and use no asynchronous client");
         }
-        for (String service : outcome == Outcome.ROLLED_BACK && unclaimedRequests.isEmpty() ? plainRequests : Set.<String>of()) {
-            jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, "a transaction has rolled back after a request to "
-                    + service + " by a client that is not intercepted. If that has changed data, its work stays. Use a client of "
-                    + "Spring Boot's builders, and list the path in that service's assent.propagation.required");
+        boolean mayRollBack = outcome == Outcome.ROLLED_BACK || outcome == Outcome.VOTED;
+        for (String service : mayRollBack && unclaimedRequests.isEmpty() ? plainRequests : Set.<String>of()) {
+            jta.doubtPolicy().warn(DoubtfulWork.SENT_REQUESTS, "a transaction " + (outcome == Outcome.VOTED ? "may roll back "
+                    + "with its caller" : "has rolled back") + " after a request to " + service + " by a client that is not "
+                    + "intercepted. If that has changed data, its work stays. Use a client of Spring Boot's builders, and list "
+                    + "the path in that service's assent.propagation.required");
         }
         if (completion.children().hasFailedBody() && (outcome == Outcome.COMMITTED || outcome == Outcome.VOTED)) {
             jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, "the body of a response has failed after its "

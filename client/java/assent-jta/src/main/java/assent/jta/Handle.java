@@ -69,7 +69,8 @@ final class Handle implements InvocationHandler {
         try {
             result = Jdbc.forward(target, method, args);
         } catch (SQLException e) {
-            throw (name.equals("commit") || name.equals("setAutoCommit")) && !lease.isReleased() ? lease.refuseCommit(e) : e;
+            throw (name.equals("commit") || name.equals("setAutoCommit")) && !lease.isReleased() ? lease.refuseCommit(e)
+                    : lease.explainClosure(e);
         }
         Class<?> type = method.getReturnType();
         if (name.equals("setAutoCommit") && earlierWrites < 0) {
@@ -100,7 +101,7 @@ final class Handle implements InvocationHandler {
     }
 
     /** Wraps the objects from which the application could reach Agroal's connection. {@code parent} has returned this one. */
-    private static Object wrap(Object result, Class<?> type, Object parent, Object connection) {
+    private Object wrap(Object result, Class<?> type, Object parent, Object connection) {
         if (result == null
                 || type != ResultSet.class && type != DatabaseMetaData.class && !Statement.class.isAssignableFrom(type)) {
             return result;
@@ -112,8 +113,12 @@ final class Handle implements InvocationHandler {
             } else if (returned == Statement.class && parent instanceof Statement) {
                 return parent;
             }
-            return method.getName().equals("equals") ? self == args[0]
-                    : wrap(Jdbc.forward(result, method, args), returned, self, connection);
+            try {
+                return method.getName().equals("equals") ? self == args[0]
+                        : wrap(Jdbc.forward(result, method, args), returned, self, connection);
+            } catch (SQLException e) {
+                throw lease.explainClosure(e);
+            }
         });
     }
 }

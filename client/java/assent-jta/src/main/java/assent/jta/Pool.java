@@ -226,14 +226,25 @@ final class Pool {
                     throw refusal;
                 }
                 if (session.isMysql() && "XAE07".equals(e.getSQLState())) {
-                    e.addSuppressed(new SQLException(REFUSED_IN_BRANCH));
-                    if (sql == null || MAY_ROLL_BACK.matcher(sql).find()) {
-                        fail(e);
-                    }
+                    SQLException refusal = explainRefusal(e);
+                    throw sql == null || MAY_ROLL_BACK.matcher(sql).find() ? fail(refusal) : refusal;
                 }
                 explainLockTimeout(e);
                 throw deadlock != null ? deadlock : e;
             }
+        }
+
+        /** Logs and handlers often omit a suppressed exception. The error keeps its class, by which frameworks translate it. */
+        private SQLException explainRefusal(SQLException error) {
+            SQLException explained;
+            try {
+                explained = error.getClass().getConstructor(String.class, String.class, int.class)
+                        .newInstance(error.getMessage() + ": " + REFUSED_IN_BRANCH, error.getSQLState(), error.getErrorCode());
+            } catch (ReflectiveOperationException e) { // that of a batch
+                explained = error;
+            }
+            explained.addSuppressed(new SQLException(REFUSED_IN_BRANCH));
+            return explained;
         }
 
         private void explainLockTimeout(SQLException error) {
@@ -287,6 +298,12 @@ final class Pool {
         SQLException fail(SQLException cause) {
             transaction.markForRollback(cause);
             return cause;
+        }
+
+        /** Agroal only says that a connection or statement is closed. */
+        SQLException explainClosure(SQLException error) {
+            return !released || !transaction.hasExpired() || error.getSQLState() != null ? error : new SQLException(
+                    error.getMessage() + ", because its transaction has timed out", null, error.getErrorCode(), error);
         }
 
         /** The application wants its work undone, so that work must never commit. */

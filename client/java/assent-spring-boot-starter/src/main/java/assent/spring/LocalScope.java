@@ -60,6 +60,8 @@ final class LocalScope implements TransactionSynchronization {
     private boolean hasUncheckedError;
     /** Repeats {@link #checkErrors} at the commit of the connection. Null if the transaction has no guard row or message. */
     private Runnable lastCheck;
+    /** It waits for the commit, which JPA refuses after most errors. */
+    private Runnable commitWarning;
     private EscapeLog log;
     private String escape;
 
@@ -187,8 +189,8 @@ final class LocalScope implements TransactionSynchronization {
         } else if (hasFailedInBulk) {
             doubts.warn(DoubtfulWork.CAUGHT_ERRORS, BulkInserts.WARNING);
         } else if (endsWithViolation) {
-            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, work + " has caught the failure of its last "
-                    + "write, but commits the earlier ones and counts as done. Throw Guard.Refusal, or let that exception pass");
+            commitWarning = () -> doubts.warn(DoubtfulWork.CAUGHT_ERRORS, work + " has caught the failure of its last write, but "
+                    + "commits the earlier ones and counts as done. Throw Guard.Refusal, or let that exception pass");
         }
         checkMarker(doubts, work);
     }
@@ -237,6 +239,9 @@ final class LocalScope implements TransactionSynchronization {
 
     @Override
     public void afterCompletion(int status) {
+        if (commitWarning != null && status != STATUS_ROLLED_BACK) {
+            commitWarning.run();
+        }
         if (escape != null && status != STATUS_COMMITTED) {
             log.report(null, escape);
         }
