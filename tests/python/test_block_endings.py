@@ -6,6 +6,7 @@ import aiomysql
 import MySQLdb
 import pymysql
 import pytest
+import sqlalchemy
 from processes import until
 from servers import execute
 from stacks import enter, resolve
@@ -39,6 +40,16 @@ def test_a_frozen_exception_leaves_a_block_unchanged(assent_client, assent_node,
     with pytest.raises(Declined):
         assent.Steps(sqlite.connect).saga_step(compensate=decline, require_transaction=False)(decline)()
     asyncio.run(decline_async())
+
+
+def test_a_frozen_exception_cannot_take_the_note_of_an_incomplete_rollback(assent_client, sqlite):
+    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect)
+    with pytest.raises(Declined), assent_client.transaction() as tx:
+        with engine.begin() as connection:
+            connection.exec_driver_sql("insert into account values ('frozen', 0)")
+        raise Declined("transaction")
+    engine.dispose()
+    assert tx.state.outcome == "HEURISTIC"
 
 
 @pytest.mark.parametrize("driver", [pymysql, MySQLdb])

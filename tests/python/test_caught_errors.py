@@ -65,6 +65,49 @@ def test_close_old_connections_leaves_that_of_a_block(assent_client, bank):
     bank.check(102, 100)
 
 
+@pytest.mark.parametrize("reloads, report", [(True, ""), (False, "logged")])
+def test_a_repetition_with_the_object_of_a_failed_transaction(assent_client, bank, caplog, reloads, report):
+    async def test(layer):
+        row = stacks.DjangoAccount.objects.using(layer.handle).get(id=bank.account)
+        for amount in 1, 2:
+            with contextlib.suppress(KeyError), assent_client.transaction(wait=90) as tx:
+                tx.join("postgresql", layer.handle)
+                if reloads:
+                    row.refresh_from_db()
+                row.balance += amount
+                row.save()
+                if amount == 1:
+                    raise KeyError
+
+    with expect_report(report, "a block that has rolled back", caplog):
+        DJANGO.run(bank.servers[0], test)
+    bank.check(102 if reloads else 103, 100)
+
+
+@pytest.mark.parametrize("stack", [one for one in stacks.list_stacks() if one.server == "mariadb"
+                                   and one.layer is not stacks.Driver and not stacks.is_async(one.driver)], ids=str)
+def test_a_repetition_after_a_lost_connection_names_that_loss(assent_client, bank, stack):
+    async def test(layer):
+        with pytest.raises(Exception, match="the connection is lost"), assent_client.transaction() as tx:
+            tx.join("mariadb", layer.handle)
+            bank.servers[1].run(f"kill {tx._members[0].local.database.get_session()}")
+            with contextlib.suppress(Exception):
+                await layer.add(bank.account, 1)
+            await layer.add(bank.account, 1)
+
+    stack.run(bank.servers[1], test)
+    bank.check(100, 100)
+
+
+def test_a_wait_for_another_branch_in_the_same_database_names_it(assent_client, bank):
+    with contextlib.closing(bank.servers[0].connect()) as second:
+        with pytest.raises(Exception, match="two connections to one database"), assent_client.transaction(timeout_ms=5000) as tx:
+            for connection in bank.connections[0], second:
+                tx.join("postgresql", connection)
+                execute(connection, bank.sql(1))
+    bank.check(100, 100)
+
+
 def test_sql_that_names_no_database_of_a_global_session(assent_client, bank):
     engine = sqlalchemy.create_engine(bank.servers[0].url, poolclass=sqlalchemy.NullPool)
     with pytest.raises(sqlalchemy.exc.UnboundExecutionError, match="bind_arguments"):

@@ -116,6 +116,26 @@ def test_the_forms_in_which_a_step_overwrites_a_number(shop, client, caplog):
 
 
 @for_kinds(["fastapi-psycopg-postgresql"])
+@pytest.mark.parametrize("level, report", [("read committed", "logged"), ("repeatable read", "")])
+def test_an_overwritten_number_is_correct_if_the_server_refuses_a_loss(shop, client, caplog, level, report):
+    async def change(session):
+        read = await resolve(session.scalar(sqlalchemy.select(Account.balance).filter_by(id=shop.account)))
+        await resolve(session.execute(sqlalchemy.update(Account).filter_by(id=shop.account).values(balance=read + 1)))
+
+    def set_level(connection):
+        connection.exec_driver_sql(f"set transaction isolation level {level}")
+
+    shop.inside["saga"] = lambda session: finish(change(session))
+    sqlalchemy.event.listen(sqlalchemy.Engine, "begin", set_level)
+    try:
+        with stacks.expect_report(report, "reads account.balance without a lock", caplog), client.transaction() as tx:
+            shop.send((shop.saga, 0))
+    finally:
+        sqlalchemy.event.remove(sqlalchemy.Engine, "begin", set_level)
+    shop.check(tx, "COMMITTED", 101)
+
+
+@for_kinds(["fastapi-psycopg-postgresql"])
 @pytest.mark.parametrize("earlier", [0, 10])
 def test_a_step_that_merges_an_outdated_object(shop, client, caplog, earlier):
     with orm.Session(sqlalchemy.create_engine("postgresql+psycopg://", creator=shop.server.connect)) as session:

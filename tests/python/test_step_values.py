@@ -258,6 +258,16 @@ def test_a_deployment_that_reorders_a_type_gets_no_wrong_value(sqlite, monkeypat
         assent.testing.check_steps(lambda: step({side}), lambda: sqlite.run("select id from account"))
 
 
+@pytest.mark.parametrize("stored, report", [([1, 2], ""), ([2, 1], "logged")])
+def test_a_set_that_a_callback_gets_in_another_order_is_reported(caplog, stored, report):
+    def share(connection, people: dict[str, set[int]]):
+        pass
+
+    declaration = assent.Steps(ENGINE).saga_step(compensate=share)(share)._assent_step
+    with stacks.expect_report(report, "a set in another order", caplog):
+        assert declaration.load_arguments("cancel", {"people": {"a": stored}}, True) == {"people": {"a": {1, 2}}}
+
+
 @pytest.mark.parametrize("later_rate, report", [(2, ""), (3, "logged")])
 def test_a_field_that_is_computed_anew_for_a_callback_is_reported(sqlite, caplog, later_rate, report):
     @dataclasses.dataclass

@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, ClassVar
 
 from ._blocking import resolve, shield
-from ._errors import Error
+from ._errors import Error, add_note
 from ._psycopg_hooks import Precede, observers
 from ._scope import warn_once
 from ._sql_text import SETS_ISOLATION, read_start
@@ -25,6 +25,7 @@ Row = tuple[Any, ...]
 GUARD_TABLE = "assent_branch"
 MISSING_TABLE = "42P01", 1146
 NOT_ENROLLED = "AT mode is not installed in this database: enrol its tables first (assentctl at enrol)"
+KEEPS_SNAPSHOT = "select 1 as assent_found where pg_catalog.current_setting('transaction_isolation') not like ?"
 ENDED = (
     "the local transaction failed or ended inside the block: a caught SQL error without a savepoint, a "
     "cancellation, commit, rollback or close, or a switch to another schema or database, which hides the guard's table"
@@ -78,7 +79,7 @@ class DiscardOnInterruption:
         if error is not None and is_interruption(error):
             await self._database.discard()
         elif error is not None and self._database.is_closed() and CLOSED not in getattr(error, "__notes__", ()):
-            error.add_note(CLOSED)
+            add_note(error, CLOSED)
 
 
 class Database:

@@ -115,6 +115,7 @@ class DjangoLocal(Local):
             atomic.__enter__()
         self._atomic = self._usage.atomic = atomic
         if is_fenced:
+            install_hooks("._django_overwrites")
             await super().begin(is_fenced, prepared_id)
 
     async def flush(self) -> None:

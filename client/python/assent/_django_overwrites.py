@@ -1,4 +1,4 @@
-"""Shows Django's loads and saves to `_overwrites`.  This module replaces three methods when it is imported."""
+"""Shows Django's loads and saves to `_overwrites`.  This module replaces four methods when it is imported."""
 
 import contextlib
 import copy
@@ -23,7 +23,7 @@ REUSED = (
     "a block changes and saves a {} that still has its changes of a block that has rolled back: load it in the block"
 )
 
-# By the state of an object that precedes the block which has last saved it: that block, and the object's numbers.
+# By the state of an object: the block that has last saved it, and the object's numbers.
 saved: weakref.WeakKeyDictionary[object, tuple[Block, dict[str, object]]] = weakref.WeakKeyDictionary()
 load_instance = vars(Model)["from_db"].__func__
 
@@ -62,14 +62,19 @@ def from_db(model: Any, db: str | None, field_names: Sequence[str], values: Sequ
     return load_instance(model, db, field_names, values, **options)
 
 
-def check_reuse(instance: Any, is_early: bool) -> None:
+def check_reuse(instance: Any, alias: str) -> None:
     """A rollback does not restore an object's attributes."""
-    if is_early and isinstance(scope := current.get(), Block):
+    if isinstance(scope := current.get(), Block) and id(connections[alias].connection) in enlisted:
         values = {name: value for name, value in vars(instance).items() if type(value) in (int, float, decimal.Decimal)}
         block, earlier = saved.get(instance._state, (scope, values))
         if block.has_failed and earlier != values:
             warn_once(REUSED.format(type(instance).__name__))
         saved[instance._state] = scope, values
+
+
+def note_refresh(refresh: Any, instance: Any, /, *args: Any, **options: Any) -> Any:
+    saved.pop(instance._state, None)
+    return refresh(instance, *args, **options)
 
 
 def check_save(sender: Any, instance: Any, using: str, update_fields: Collection[str] | None, **_: object) -> None:
@@ -79,6 +84,7 @@ def check_save(sender: Any, instance: Any, using: str, update_fields: Collection
     if (primary_key := values.get(meta.pk.attname)) is None:
         return
     key = meta.db_table, repr(primary_key)
+    check_reuse(instance, using)
     if (overwrites := find_overwrites(connections[using].connection)) is None:
         (find_early_loads(scope, using) or {}).pop((using, key), None)
         return
@@ -99,7 +105,6 @@ def check_save(sender: Any, instance: Any, using: str, update_fields: Collection
             rows = rows.select_for_update(no_key=wrapper.features.has_select_for_no_key_update)
         return next(iter(rows.values_list(*names)), None)
 
-    check_reuse(instance, is_early)
     if names and (is_early or overwrites.needs_check(key)):
         overwrites.compare(connections[using], key, [loaded[name] for name in names], read_row)
 
@@ -143,6 +148,7 @@ def bulk_update(update: Any, rows: Any, objs: Iterable[Any], fields: Iterable[st
 
 replace_method(QuerySet, "bulk_update", bulk_update)
 replace_method(Model, "delete", note_deletion)
+replace_method(Model, "refresh_from_db", note_refresh)
 Model.from_db = classmethod(from_db)  # type: ignore[arg-type]
 pre_save.connect(check_save)
 post_save.connect(note_save)

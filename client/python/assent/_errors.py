@@ -50,11 +50,17 @@ class Refused(Exception):
         self.status = status
 
 
+def add_note(error: BaseException, note: str) -> None:
+    """The application's exception may be frozen."""
+    with contextlib.suppress(AttributeError):
+        error.add_note(note)
+
+
 def note_interruption(error: BaseException, outcome: str) -> None:
     """`error` would tell its handler that the work had no effect."""
     note = f"{outcome} despite {type(error).__name__}"
     if note not in getattr(error, "__notes__", ()):
-        error.add_note(note)
+        add_note(error, note)
         logging.getLogger("assent").warning("%s: ask for its state before you repeat the work", note)
 
 
@@ -66,7 +72,7 @@ def wrap_hook_errors() -> Iterator[None]:
     except (Error, Refused) as error:
         raise RuntimeError(f"the transaction has committed, but one of its hooks failed: {error}") from error
     except Exception as error:
-        error.add_note(note := "the transaction has committed, although one of its hooks has failed")
+        add_note(error, note := "the transaction has committed, although one of its hooks has failed")
         logging.getLogger("assent").warning(
             "%s with %s: do not repeat its work, unless it is a step, which is now compensated",
             note,

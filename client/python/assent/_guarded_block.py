@@ -11,7 +11,7 @@ from ._call_notes import CHECKSUM, HAS_HOOKS, HAS_REQUEST, admit_record, compare
 from ._call_sites import OTHER_CONSUMER, compare_operations, early_loads
 from ._database import ENDED, Database
 from ._enclosing import check_inner_block
-from ._errors import Error, Refused
+from ._errors import Error, Refused, add_note
 from ._foreign import read_error_code
 from ._handler import Handler, HeldBlock, Result, UnsuccessfulResponse, classify_exception, is_left_by_return
 from ._handler_scope import HandlerScope
@@ -166,7 +166,7 @@ async def run_transaction(
             is_committed = True
         except BaseException as error:
             if is_committing and local.database.is_closed():
-                error.add_note("the connection was lost during the commit, so the work may have committed")
+                add_note(error, "the connection was lost during the commit, so the work may have committed")
                 if has_hooks:
                     log.error("the commit of a block may have succeeded despite an error, and its hooks do not run")
             await local.rollback()
@@ -322,6 +322,8 @@ class GuardedBlock:
                     await local.flush()
                     if overwrites:
                         await overwrites.check()
+                    if local.overwrites:
+                        await local.overwrites.report_updates(local.database)
                     await scope.check_servers()
             except BaseException as error:
                 self._may_have_escaped = local.is_autocommitting()
@@ -377,7 +379,7 @@ class GuardedBlock:
                 warn_once(MUST_SUCCEED.format(self._call.op))
             code = read_error_code(getattr(error, "orig", None) or error)
             if may_refuse and (code in MYSQL_VIOLATIONS or str(code).startswith(("23", "SQLITE_CONSTRAINT"))):
-                error.add_note(VIOLATED)  # the handler may still turn it into a refusal
+                add_note(error, VIOLATED)  # the handler may still turn it into a refusal
             raise
 
     async def _watch_overwrites(self, handler: Handler | None, outer: Scope | None) -> RepeatableOverwrites | None:
@@ -489,8 +491,7 @@ class GuardedBlock:
         """After a rollback that the library has not seen, such as one in SQL, later work may have been committed."""
         database = self._local.database
         if database.has_aborted and (read_error_code(error.__cause__ or error),) not in ABORTING_ERRORS:
-            with contextlib.suppress(AttributeError):  # the exception is frozen
-                error.add_note(ABORTED)
+            add_note(error, ABORTED)
         if database.is_rollback_only or not self._local.is_active() or database.may_have_aborted(error):
             return
         if database.is_idle() and not database.can_replace_methods():  # most likely by the driver's rollback()

@@ -23,7 +23,7 @@ from typing import Any, Literal, NamedTuple
 
 from ._blocking import identify_caller, is_blocking, run
 from ._error_responses import read_status
-from ._errors import Refused
+from ._errors import Refused, add_note
 from ._handler_scope import View, find_handler_scope, watch_call
 from ._scope import Block, current, enter_scope, log, warn_once
 
@@ -252,8 +252,7 @@ class Handler:
                     yield
         except Refused as refusal:
             if not self.is_declared and UNDECLARED not in getattr(refusal, "__notes__", ()):
-                with contextlib.suppress(AttributeError):  # the exception is frozen
-                    refusal.add_note(UNDECLARED)
+                add_note(refusal, UNDECLARED)
             raise
         finally:
             self._caller = None

@@ -57,6 +57,8 @@ MISSED = (
 DEADLOCK = "a deadlock or conflict has rolled back the entire branch, with its savepoints"
 NOT_SERIALIZABLE = "a serialization failure recurs, because the branch keeps its snapshot"
 INTERRUPTION = "a cancellation or timeout has interrupted a statement, so the connection is closed with all its work"
+DISCONNECTED = "the connection is lost, with all its work"
+DISCONNECTIONS = 1927, 2006, 2013  # mysqlclient does not close such a connection
 SKIPPED_ROWS = (
     "a compensation or cancel reads with SKIP LOCKED, so it may leave a row that is locked as it is, but counts as "
     "done: wait for the locks"
@@ -263,8 +265,10 @@ class Local:
             self.loss = DEADLOCK
         elif isinstance(error, asyncio.CancelledError):
             self.loss = INTERRUPTION
-        elif error is not None and read_error_code(error.__cause__ or error) == "40001":
+        elif error is not None and (code := read_error_code(error.__cause__ or error)) == "40001":
             self.loss = NOT_SERIALIZABLE
+        elif error is not None and (code in DISCONNECTIONS or self.database.is_closed()):
+            self.loss = self.loss or DISCONNECTED
 
     def report_missed_rows(self) -> None:
         for table in self.missed.list_tables():

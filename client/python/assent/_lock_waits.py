@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING, Any
 from ._blocking import is_blocking, run
 from ._database import Database
 from ._deadlocks import WaitReport
+from ._errors import add_note
 from ._foreign import query, read_error_code
 from ._local import Local
 from ._mysql import XA_FORMAT
@@ -256,8 +257,7 @@ class StepWatch(Watch):
 def explain_timeout(kind: object, error: BaseException | None, traceback: object) -> None:
     """The account may not see who holds a lock.  SQLAlchemy wraps the driver's error."""
     if error is not None and ER_LOCK_WAIT_TIMEOUT in map(read_error_code, (error, error.__cause__ or error)):
-        with contextlib.suppress(AttributeError):  # the exception is frozen
-            error.add_note(TIMED_OUT)
+        add_note(error, TIMED_OUT)
 
 
 async def watch_step(stack: contextlib.AsyncExitStack, scope: Scope, local: Local, outer: list[Database]) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 
 from ._blocking import resolve, run
 from ._database import NOT_ENROLLED, Database, Row, list_classes
-from ._errors import Error
+from ._errors import Error, add_note
 from ._methods import replace_method
 from ._psycopg_hooks import Precede
 from ._scope import warn_once
@@ -187,7 +187,7 @@ class MySql(Database):
         except Exception as error:  # the same for COMMIT, DDL and ROLLBACK, also that of a procedure
             if error.args[:1] == (ER_XAER_RMFAIL,):
                 self.is_rollback_only = True
-                error.add_note(REFUSED_IN_BRANCH)
+                add_note(error, REFUSED_IN_BRANCH)
             self._note_result(0)
             await self.note_error(error)
             if error.args[:1] in DUPLICATE_ERRORS and await self.execute(MAY_INSERT_IN_BULK):

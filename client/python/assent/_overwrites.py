@@ -4,6 +4,7 @@ Before an ORM updates a row that it has loaded without a lock, the row is locked
 callback is repeated with that row locked from the start.  A step or joined request cannot be repeated, so it warns.
 """
 
+import contextlib
 import datetime
 import decimal
 import enum
@@ -12,6 +13,7 @@ import uuid
 from collections.abc import Callable, Container, Sequence
 from typing import TYPE_CHECKING, Any
 
+from ._database import KEEPS_SNAPSHOT, Database
 from ._errors import Error
 from ._foreign import read_error_code
 from ._scope import warn_once
@@ -83,6 +85,14 @@ class Overwrites:
             self._locking_reads.update(WORD.findall(text))
         elif text.startswith("select"):
             self._earlier_reads.update(set(WORD.findall(text)) - self._locking_reads)
+
+    async def report_updates(self, database: Database) -> None:
+        """Call it after the last statement.  Above READ COMMITTED, PostgreSQL refuses to lose an update."""
+        warnings = self._updates.warnings if self._updates else set()
+        with contextlib.suppress(Exception):  # the transaction has failed, which its end reports
+            if warnings and not (database.HAS_SETTINGS and await database.execute(KEEPS_SNAPSHOT, "read %")):
+                for warning in warnings:
+                    warn_once(warning)
 
     def _has_objects(self, table: str) -> bool:
         """Whether an update of `table` may be that of an object which was compared or locked."""

@@ -26,7 +26,7 @@ from ._call_notes import HAS_HOOKS, compare_effects
 from ._database import GUARD_TABLE, check_table_name
 from ._declaration import MARK, RESULT, Declaration, Function, check_name
 from ._enclosing import check_inner_block
-from ._errors import Error, Refused
+from ._errors import Error, Refused, add_note
 from ._guarded_block import REFUSALS, GuardedBlock, run_alone, run_transaction
 from ._handler_scope import get_handler_scope
 from ._local import Local, enlisted, is_connector, open_local
@@ -493,10 +493,10 @@ class Steps:
         except BaseException as error:
             failure = f"the step {declaration.name} has failed with {describe_failure(error)}"
             if tx._scope.failure == HELD_FOR_STEP and not isinstance(error, Error):
-                error.add_note(HELD_FOR_STEP)
+                add_note(error, HELD_FOR_STEP)
             elif tx._get_remaining_ms() == 1 and isinstance(error, Exception):
                 failure += f" {LATE}"
-                error.add_note(f"the step {declaration.name} has failed {LATE}")
+                add_note(error, f"the step {declaration.name} has failed {LATE}")
             tx._fail(failure)
             raise
         finally:

@@ -21,7 +21,7 @@ from ._blocking import identify_caller, is_blocking, is_in_event_loop, make_bloc
 from ._call import Call, format_headers
 from ._commit_order import CommitOrder
 from ._database import MISSING_TABLE, Database
-from ._errors import Error, OutcomeUnknown, note_interruption
+from ._errors import Error, OutcomeUnknown, add_note, note_interruption
 from ._foreign import read_error_code
 from ._handler import current_handler
 from ._hook_threads import PendingHooks
@@ -87,6 +87,7 @@ REFUSED_IN_BRANCH = (
     "procedure, and any statement after a deadlock: use DELETE instead of TRUNCATE, and run DDL outside the block"
 )
 KEPT = "a table at {} has no transactions, and has kept its changes"
+JOINED_TWICE = "it has joined two connections to one database, and each waits for the other's locks: use one for a row"
 HOOKS = (
     "a nested transaction cannot run hooks, such as after_commit, because it commits after its block: send a message "
     "through the outbox instead"
@@ -322,7 +323,7 @@ class BaseTransaction:
                     await member.local.flush()
                 except Exception as error:
                     if "session is in 'prepared' state" in str(error):
-                        error.add_note(FLUSHED)
+                        add_note(error, FLUSHED)
                     raise
             if is_nested and self._scope.is_joined and (hooks := member.local.take_hooks(self._describe_hooks())):
                 self._late_hooks.append(hooks)
@@ -384,9 +385,9 @@ class BaseTransaction:
             is_written = await rows.write_evidence()
         except Exception as error:
             if read_error_code(error) in READ_ONLY:
-                error.add_note(f"a branch writes a guard row, so {resource} cannot be read-only: do not join it")
+                add_note(error, f"a branch writes a guard row, so {resource} cannot be read-only: do not join it")
             elif read_error_code(error) in MISSING_TABLE:
-                error.add_note(f"a branch writes a guard row: keep the schema of that table on the path of {resource}")
+                add_note(error, f"a branch writes a guard row: keep the schema of that table on the path of {resource}")
             raise
         if not is_written:
             raise Error("TXN_DECIDED", f"the cluster has rolled back {self.xid}, for example at its timeout")
@@ -467,17 +468,16 @@ class BaseTransaction:
         for message in self._scope.failure_warnings:
             warn_once(message)
         if loss := self._describe_loss():
-            with contextlib.suppress(AttributeError):  # the exception is frozen
-                cause.add_note(loss)
+            add_note(cause, loss)
         if isinstance(cause, Error):
             if cause.code == "TXN_DECIDED" and self._get_remaining_ms() == 1 and "timeout" not in cause.message:
                 cause.message += ", and its timeout has passed"
         elif any(isinstance(text, str) and "XAER_RMFAIL" in text for text in cause.args):  # also a framework's wrapper
-            with contextlib.suppress(AttributeError):  # the exception is frozen
-                cause.add_note(REFUSED_IN_BRANCH)
+            add_note(cause, REFUSED_IN_BRANCH)
         elif self._members and self._get_remaining_ms() == 1 and isinstance(cause, Exception):
-            with contextlib.suppress(AttributeError):
-                cause.add_note(TIMED_OUT)
+            add_note(cause, TIMED_OUT)
+            if len({member.resource for member in self._members}) < len(self._members):
+                add_note(cause, JOINED_TWICE)
 
     async def _undo(self, cause: BaseException, wait: float) -> None:
         self._scope.has_failed = True
@@ -494,8 +494,7 @@ class BaseTransaction:
         has_open_steps = wait > 0 and isinstance(cause, Exception) and self._owns_steps()
         wait = wait if isinstance(cause, Exception) and not self._may_block_callbacks() else 0
         if (failure := self._scope.failure) and isinstance(cause, Exception) and not isinstance(cause, Error):
-            with contextlib.suppress(AttributeError):  # the exception is frozen
-                cause.add_note(f"transaction {self.xid} could not commit: {failure}")  # as after raise_for_status()
+            add_note(cause, f"transaction {self.xid} could not commit: {failure}")  # as after raise_for_status()
         doubt = self._get_doubt()
         # Only the type: the text of an exception may contain business data.
         has_awaited_children = await self._request_rollback(doubt, type(cause).__name__, wait)
@@ -506,7 +505,7 @@ class BaseTransaction:
             log.warning("transaction %r is rolled back, but %s", self.xid, remainder + last_error)
             if self.state.outcome and self._scope.is_strict and isinstance(cause, Error):  # which promises a rollback
                 raise self._record_escape(remainder) from cause
-            cause.add_note(f"transaction {self.xid} is rolled back, but {remainder}")
+            add_note(cause, f"transaction {self.xid} is rolled back, but {remainder}")
         if doubt and not self._escape and isinstance(cause, Exception):
             if (
                 self._scope.is_strict
@@ -515,7 +514,7 @@ class BaseTransaction:
             ):
                 raise self._record_escape(doubt) from cause
             # The write may be deliberate, so the application gets the exception that it expects.
-            cause.add_note(f"transaction {self.xid} is rolled back, but {doubt}")
+            add_note(cause, f"transaction {self.xid} is rolled back, but {doubt}")
 
     async def _request_rollback(self, doubt: str, reason: str, wait: float) -> bool:
         """Return whether it has waited for nested transactions, which may be of the mode AT."""

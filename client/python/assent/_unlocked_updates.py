@@ -10,7 +10,6 @@ from collections.abc import Callable, Mapping, Sequence
 
 from ._commit_order import LOCK
 from ._savepoints import find_scope
-from ._scope import warn_once
 from ._sql_text import WORD, WRITE, read_start, split_condition
 
 ASSIGNED = re.compile(r"""\b(\w++)[`"]?\s*+=""")
@@ -62,6 +61,7 @@ class UnlockedUpdates:
         self._has_objects = has_objects  # which have a check of their own
         self._words: set[str] = set()  # of its queries before any lock
         self._has_locked = False
+        self.warnings: set[str] = set()
 
     def note_statement(self, sql: str, values: object) -> None:
         if find_scope() is None:
@@ -73,4 +73,4 @@ class UnlockedUpdates:
         elif self._words and "update" in text and (found := WRITE.match(text)) and found[1] in self._words:
             for column in () if self._has_objects(found[1]) else list_overwritten(sql, text, values):
                 if not self._words.isdisjoint((column, "*")):
-                    warn_once(OVERWRITTEN.format(found[1], column))
+                    self.warnings.add(OVERWRITTEN.format(found[1], column))

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Literal, get_args
 
 from ._call_sites import name_site, walk_frames
 from ._commit_order import LOCK, Locks
-from ._database import Database
+from ._database import KEEPS_SNAPSHOT, Database
 from ._foreign import query, read_error_code
 from ._savepoints import FAILED_TRANSACTION, find_scope
 from ._scope import Block, Scope, current, enter_scope, warn_once, warn_or_refuse
@@ -89,7 +89,6 @@ DEFERRED_WRITES = """
     from pg_catalog.pg_trigger join pg_catalog.pg_class c on c.oid = tgrelid join pg_catalog.pg_proc p on p.oid = tgfoid
     where tginitdeferred and not tgisinternal and left(tgname, 6) <> 'assent' and prosrc ~* ?
 """
-KEEPS_SNAPSHOT = "select 1 as assent_found where pg_catalog.current_setting('transaction_isolation') not like ?"
 LOCKS_EACH_READ = (
     "show variables where variable_name in ('tx_isolation', 'transaction_isolation') and value = 'SERIALIZABLE'"
 )

@@ -148,12 +148,22 @@ def find_changed_field(stored: Any, restored: Any, name: str = "") -> str:
     return next(filter(None, (find_changed_field(*pair) for pair in pairs)), "")
 
 
+def is_reordered(stored: Any, restored: Any) -> bool:
+    """Both are JSON."""
+    if isinstance(stored, dict) and isinstance(restored, dict):
+        return any(is_reordered(stored[key], restored[key]) for key in stored.keys() & restored.keys())
+    if isinstance(stored, list) and isinstance(restored, list) and stored != restored:
+        return sorted(map(repr, stored)) == sorted(map(repr, restored)) or any(map(is_reordered, stored, restored))
+    return False
+
+
 def check_restored(stored: Any, loaded: Any) -> None:
     """A validator or __post_init__ runs again for a callback, and may use what has changed since the step."""
-    if any(isinstance(part, set | frozenset) for _, part in walk_parts(loaded)):  # its order may differ
-        return
     with contextlib.suppress(Mismatch):
-        if field := find_changed_field(stored, dump(loaded)):
+        if any(isinstance(part, set | frozenset) for _, part in walk_parts(loaded)):
+            if is_reordered(stored, dump(loaded)):  # each process hashes strings differently
+                warn_once("a callback gets a set in another order than its step had: pass a list")
+        elif field := find_changed_field(stored, dump(loaded)):
             warn_once(
                 f"a {type(loaded).__name__} has computed its field {field} anew, so a callback gets another value than "
                 "its step had: compute it before creating the object"

@@ -9,7 +9,7 @@ from sqlalchemy import Engine, event, exc, util
 from sqlalchemy.orm import Session, SessionTransaction, make_transient
 
 from . import AsyncTransaction, Transaction
-from ._errors import OutcomeUnknown, wrap_hook_errors
+from ._errors import OutcomeUnknown, add_note, wrap_hook_errors
 from ._savepoints import has_changes
 from ._scope import REMEDY, Block, log, warn_once
 from ._single_use import note_use
@@ -144,7 +144,7 @@ def _watch_commits(hooks: DeferredHooks, block: Block) -> Iterator[None]:
         yield
     except Exception as error:
         if isinstance(error, exc.UnboundExecutionError):
-            error.add_note(UNBOUND)
+            add_note(error, UNBOUND)
         if position == len(effects) and has_changes(block):
             warn_once(LOST_COMMIT)
         raise
