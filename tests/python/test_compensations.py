@@ -105,7 +105,7 @@ def test_false_fails_a_step_even_if_its_compensation_takes_the_result(sqlite):
 
 
 @for_kinds(["fastapi-pymysql-mariadb", "wsgi-psycopg-postgresql"])
-def test_a_compensation_that_discards_the_change_of_another_transaction(shop, client, caplog):
+def test_a_compensation_that_does_not_reverse_the_change_of_its_step(shop, client, caplog):
     def change(session, verbs):
         rows = DjangoAccount.objects.using("steps")
         for verb in verbs:
@@ -123,7 +123,17 @@ def test_a_compensation_that_discards_the_change_of_another_transaction(shop, cl
                     row.save() if shop.is_django else session.flush()
         return 1
 
-    shop.inside = {"tcc": lambda session: change(session, done), "cancel": lambda session: change(session, undone)}
+    shop.inside = dict.fromkeys(["tcc", "saga"], lambda session: change(session, done))
+    shop.inside |= dict.fromkeys(["cancel", "undo"], lambda session: change(session, undone))
+    for step, done, undone, report in [
+            (shop.saga, [-10], [15], "logged"), (shop.tcc, [10], [-9], "logged"), (shop.saga, [4, 6], [-10], ""),
+            (shop.saga, [1], [1], ""), (shop.saga, [10, "bulk"], [-3], ""), (shop.saga, [10], ["bulk", -3], "")]:
+        shop.server.run(f"insert into account values ('{(name := secrets.token_hex(8))}', 100)")
+        with expect_report(report, "moves account.balance back by another amount", caplog):
+            with pytest.raises(KeyError), client.transaction() as tx:
+                shop.send((step, 0))
+                raise KeyError
+            shop.check(tx, "ROLLED_BACK", 100)
     for done, rival, undone, report in [
             ([10], 5, ["restore"], "logged"), ([10, 1], 0, ["restore"], ""), ([10], 5, [-10], ""), ([0], 5, [0], ""),
             ([decimal.Decimal("1.4")], 0, ["restore"], ""), (["create", 10], 5, ["delete"], "logged"),

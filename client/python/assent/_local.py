@@ -213,7 +213,7 @@ class Local:
         self.written_tables: dict[str, bool] | None = None  # of a step or callback, with whether it changed old rows
         self.inner_tables: dict[str, bool] = {}  # the same of the steps that its step has called
         self.row_counts: dict[tuple[str, str], list[int]] = {}  # of its own, by table and verb; below 1: unknown
-        self.replaced: ReplacedValues | None = None  # of a step with a result, or its compensation
+        self.replaced: ReplacedValues | None = None  # of a step or its compensation
         self.missed = MissedRows()
         self.failures: dict[str, dict[str, list[Effect]]] = {}  # by statement and values
         self.loss = ""  # why it has ended, which the application may have caught

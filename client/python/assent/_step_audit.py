@@ -32,9 +32,11 @@ NOT_UNDONE = (
 
 traced: collections.Counter[Declaration] = collections.Counter()
 # What this process has seen of each step: the tables of all its calls, and those of its inner steps.
+COMMITTED_MAX = 4096
 own_tables: dict[Declaration, set[str]] = collections.defaultdict(set)
 inner_tables: dict[Declaration, set[str]] = collections.defaultdict(set)
-committed_branches = collections.deque[str](maxlen=4096)  # of recent steps; their names are random
+# By the branch of a recent step, whose name is random: the records of its `ReplacedValues`.
+committed_branches = collections.OrderedDict[str, dict[str, str]]()
 
 
 @dataclasses.dataclass
@@ -145,6 +147,12 @@ def compare_tables(declaration: Declaration, token: int, local: Local) -> None:
                 f"the compensation of {declaration.name} leaves {table}, whose rows the step has changed: undo that "
                 "too, with the same signal receivers, or make a change that is meant to stay in assent.outside()"
             )
+
+
+def note_commit(branch: str, records: dict[str, str]) -> None:
+    committed_branches[branch] = records
+    if len(committed_branches) > COMMITTED_MAX:
+        committed_branches.popitem(last=False)
 
 
 def check_missing_row(declaration: Declaration, call: Call) -> None:

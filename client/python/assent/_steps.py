@@ -55,6 +55,7 @@ from ._step_audit import (
     check_missing_row,
     committed_branches,
     compare_tables,
+    note_commit,
     record_tables,
     report_no_write,
     watch_arguments,
@@ -407,10 +408,10 @@ class Steps:
                     await database.create_guard_table(self._table)
                 await create_identity(database, self._table)
 
-    def _watch_values(self, call: Call) -> ReplacedValues:
+    def _watch_values(self, call: Call, records: Mapping[str, str] | None = None) -> ReplacedValues:
         """Without settings, it is a test that sends nothing."""
         key = self._settings[1][0] if self._settings else b""
-        return ReplacedValues(functools.partial(derive_key, key, call.branch))
+        return ReplacedValues(functools.partial(derive_key, key, call.branch), records)
 
     async def _flag_failed_hook(self, handle: object, call: Call) -> None:
         """A repetition would find the callback done, and would not run its hooks."""
@@ -441,26 +442,26 @@ class Steps:
             execution._payload |= await local.read_schemas()
             step_scope.step = await tx._register_step(execution)
             step_scope.step_databases = (*scope.step_databases, local.database)
-            if declaration.keeps_result:
-                local.replaced = self._watch_values(step_scope.step)
+            local.replaced = self._watch_values(step_scope.step)
             return make_plain(step_scope.step)
 
         async def keep_result() -> None:
             if change := execution.explain_change():  # by the flush, whose generated values a callback may not need
                 warn_once(change)
             await record_tables(declaration, step_scope.step or UNREGISTERED, work.local, self._table)
+            if work.local.replaced and not work.local.has_hidden_write:
+                records.update(work.local.replaced.list_records())
             if declaration.keeps_result:
                 execution.kept = {"value": declaration.store_result(work.result), **_values.store_names(work.result)}
                 if execution.kept["value"] and work.local.has_written and work.local.written_tables:
                     execution.kept[HAS_WRITTEN] = True
-                records = work.local.replaced and not work.local.has_hidden_write and work.local.replaced.list_records()
                 if records and len(json.dumps(execution.kept)) < RESULT_BYTES_MAX:
                     execution.kept[REPLACED] = records
             await watches.aclose()  # after the flush
             await tx._finish_step(execution)
             step_scope.runs_hooks = True
 
-        token = object()
+        token, records = object(), dict[str, str]()
         tx._expect_vote(token, f"the step {declaration.name} is still running")
         try:
             await record_call(scope, "step", f"the step {declaration.name}")
@@ -483,7 +484,7 @@ class Steps:
                             work.function = declaration.function
             if work.verdict != "RUN":
                 raise Error("TXN_DECIDED", f"the step {declaration.name} was cancelled before it could run")
-            committed_branches.append((step_scope.step or UNREGISTERED).branch)
+            note_commit((step_scope.step or UNREGISTERED).branch, records)
             if declaration.expects_change():
                 check_missed_rows(declaration, "function", work.local)
             for database in scope.step_databases:
@@ -583,8 +584,9 @@ class Steps:
                 if lost:
                     warn_once(OTHER_SCHEMA.format(declaration.name))
                 if declaration.runs_callback(work.verdict):
-                    if call.op == "cancel" and kept and REPLACED in kept:
-                        work.local.replaced = self._watch_values(call)
+                    records = (kept or {}).get(REPLACED) or committed_branches.get(call.branch)
+                    if call.op == "cancel" and records:
+                        work.local.replaced = self._watch_values(call, records)
                     await overwrites.lock_rows(work.local)
                     await invoke(declaration, call.op, work, stored, names)
                     work.function = declaration.callbacks[call.op]
@@ -598,8 +600,8 @@ class Steps:
             check_missed_rows(declaration, call.op, work.local)
         if work.verdict == "RUN" and call.op == "cancel":
             compare_tables(declaration, work.token, work.local)
-            if kept and work.local.replaced is not None:
-                work.local.replaced.compare(declaration.name, kept[REPLACED])
+            if work.local.replaced is not None and not work.local.has_hidden_write:
+                work.local.replaced.compare(declaration.name)
         if work.verdict in REFUSALS:
             raise Refused(f"{work.verdict}: {REFUSALS[work.verdict]}")
 

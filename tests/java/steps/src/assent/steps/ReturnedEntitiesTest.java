@@ -120,6 +120,19 @@ class ReturnedEntitiesTest {
             }
         }
 
+        @SagaStep(compensate = "refill")
+        public void drain(int id, int limit) {
+            Piece piece = entities.find(Piece.class, id);
+            piece.weight -= Math.min(limit, piece.weight);
+            piece.scan();
+        }
+
+        void refill(int id, int limit) {
+            Piece piece = entities.find(Piece.class, id);
+            piece.weight += limit;
+            piece.scan();
+        }
+
         @SagaStep(compensate = "unscan")
         public Piece scan(int id) {
             Piece proxy = entities.getReference(Piece.class, id);
@@ -195,6 +208,17 @@ class ReturnedEntitiesTest {
         assertEquals(weight != later, warnings.toString().contains("discards a later change of " + Piece.class.getName()));
         assertEquals(weight, Service.connect(POSTGRESQL).queryForObject("select coalesce(sum(weight), 0) from piece where id = ?",
                 Integer.class, id));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"10, 10", "15, 15"})
+    void aCompensationOfAnotherAmountCausesAWarning(int limit, int weight) {
+        int id = openAccount(POSTGRESQL);
+        Service.connect(POSTGRESQL).execute("insert into piece values (" + id + ", null, 10)");
+        assertEquals(weight != 10, StepsTest.collectWarnings("assent.spring", "", () -> Service.awaitEnd(s.run(false,
+                () -> s.context.getBean(Depot.class).drain(id, limit)))).toString().contains("back by another amount"));
+        assertEquals(weight,
+                Service.connect(POSTGRESQL).queryForObject("select weight from piece where id = ?", Integer.class, id));
     }
 
     @Test

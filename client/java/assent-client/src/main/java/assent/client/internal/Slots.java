@@ -11,6 +11,13 @@ public final class Slots<T> {
     private record Entry<T>(long hash, T value) {
     }
 
+    /** Returns the value, or null. */
+    public T get(String id, String name) {
+        long hash = hash(id, name);
+        Entry<T> entry = entries[Math.floorMod(Long.hashCode(hash), entries.length)];
+        return entry != null && entry.hash == hash ? entry.value : null;
+    }
+
     /** Returns the previous value, or null. {@code value} may be null. */
     public T swap(String id, String name, T value) {
         long hash = hash(id, name);

@@ -1,6 +1,5 @@
 package assent.spring.steps;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.time.LocalDate;
@@ -11,19 +10,23 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.function.Consumer;
 import java.util.function.UnaryOperator;
+import java.util.regex.Pattern;
 
 /**
- * The fields that a step or its compensation has changed through entities. It finds a compensation that restores an old value, or
- * deletes a row, over a later change. One that applies the inverse change arrives at the old value only if nothing came between.
+ * The fields that a step or its compensation has changed through entities. It finds a compensation that moves a number by another
+ * amount, or that restores an old value or deletes a row over a later change. One that applies the inverse change arrives at the
+ * old value only if nothing came between.
  */
 final class ReplacedValues {
     /** The value of a field before its row is inserted, and after it is deleted. */
     static final Object NO_ROW = new Object();
-    private static final int RECORDS_MAX = 16;
+    private static final int RECORDS_MAX = 32;
     private static final int CHANGES_MAX = 1000;
     private static final Set<Class<?>> NUMBERS =
             Set.of(Short.class, Integer.class, Long.class, BigInteger.class, BigDecimal.class);
     private static final Set<Class<?>> EXACT_TYPES = Set.of(Boolean.class, String.class, LocalDate.class, UUID.class);
+    /** Its numbers are codes, whose differences mean nothing. */
+    private static final Pattern STATUS = Pattern.compile("(?i)(?:status|state)\\w*$");
 
     /** Operators can read the records, so they have keyed checksums. */
     private final UnaryOperator<String> signer;
@@ -34,6 +37,11 @@ final class ReplacedValues {
     }
 
     private record Change(Object before, Object after) {
+        /** Null unless both are numbers. */
+        BigDecimal findDifference() {
+            return !isNumber(before) || !isNumber(after) ? null
+                    : new BigDecimal(after.toString()).subtract(new BigDecimal(before.toString()));
+        }
     }
 
     ReplacedValues(UnaryOperator<String> signer) {
@@ -46,26 +54,42 @@ final class ReplacedValues {
         }
     }
 
-    /** For each value that a step has replaced, the one that it has left. */
+    /** For each value that a step has replaced, the one that it has left; and for each number's direction, the difference. */
     Map<String, String> listRecords() {
         Map<String, String> records = new HashMap<>();
         changes.forEach((cell, change) -> {
             if (records.size() < RECORDS_MAX && isComparable(change) && isStoredExactly(change)) {
                 records.put(signValue(cell, change.before), signValue(cell, change.after));
+                BigDecimal difference = change.findDifference();
+                if (difference != null && !STATUS.matcher(cell.field).find()) {
+                    records.put(signValue(cell, difference.signum() > 0), signValue(cell, difference));
+                }
             }
         });
         return records;
     }
 
-    /** After the compensation of the step that has left {@code records}. {@code reporter} gets the name of each field. */
-    void compareRecords(JsonNode records, Consumer<String> reporter) {
+    /** After the compensation of the step that has left {@code records}. {@code reporter} gets each finding. */
+    void compareRecords(Map<String, String> records, Consumer<String> reporter) {
         changes.forEach((cell, change) -> {
-            String left = isComparable(change) ? records.path(signValue(cell, change.after)).asText() : "";
-            if (!left.isEmpty() && !left.equals(signValue(cell, change.before))
+            if (!isComparable(change)) {
+                return;
+            }
+            BigDecimal difference = change.findDifference();
+            if (differs(records.get(signValue(cell, change.after)), cell, change.before)
                     && (change.after != NO_ROW || isNumber(change.before) && !formatValue(change.before).equals("0"))) {
-                reporter.accept(cell.field);
+                reporter.accept("its compensation discards a later change of " + cell.field + " by restoring its old value or "
+                        + "deleting its row. Apply the inverse change, or first check that the row has the step's value");
+            } else if (difference != null && isStoredExactly(change)
+                    && differs(records.get(signValue(cell, difference.signum() < 0)), cell, difference.negate())) {
+                reporter.accept("its compensation moves " + cell.field + " back by another amount than the step has moved it. "
+                        + "Let the step return the amount, and use that result");
             }
         });
+    }
+
+    private boolean differs(String record, Cell cell, Object value) {
+        return record != null && !record.equals(signValue(cell, value));
     }
 
     private String signValue(Cell cell, Object value) {

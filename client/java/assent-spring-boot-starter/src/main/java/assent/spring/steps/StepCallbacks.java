@@ -6,7 +6,9 @@ import assent.client.internal.CallThreads;
 import assent.client.internal.WaitingMessages;
 import assent.spring.BootClasses;
 import com.fasterxml.jackson.databind.JsonNode;
+import java.util.HashMap;
 import java.util.Map;
+import java.util.Objects;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
 
@@ -76,6 +78,14 @@ final class StepCallbacks {
         }
     }
 
+    /** Without a result, only the process that has run the step has them. */
+    private Map<String, String> findRecords(StepMethod step, Call call, JsonNode result) {
+        Map<String, String> records = new HashMap<>(Objects.requireNonNullElse(runner.committed.get(call.branch(), step.name),
+                Map.of()));
+        result.path("replaced").properties().forEach(record -> records.put(record.getKey(), record.getValue().asText()));
+        return records;
+    }
+
     private Guard.Verdict runGuarded(BoundStep step, Call call, JsonNode payload, JsonNode result,
             StepScope.Database database, Overwrites overwrites) throws Throwable {
         StepMethod method = step.method;
@@ -111,7 +121,11 @@ final class StepCallbacks {
             if (callback.takesResult() && BootClasses.HAS_JPA) {
                 StepEntities.watchGivenResult(arguments[method.parameterKeys.size()], doubt, runner.jta);
             }
-            ReplacedValues replaced = doubt.compensates() && result.has("replaced") ? runner.watchValues(call.branch()) : null;
+            ReplacedValues replaced = runner.createValueWatch(call.branch());
+            Map<String, String> records = committed && doubt.compensates() ? findRecords(method, call, result) : Map.of();
+            if (!records.isEmpty()) {
+                runner.jta.putResource(ReplacedValues.class, replaced);
+            }
             if (callback.takesStep()) {
                 arguments[arguments.length - 1] = current;
             }
@@ -134,11 +148,7 @@ final class StepCallbacks {
                     if (committed) {
                         runner.compensations.checkCallback(step, call, token, changes, doubt);
                     }
-                    if (replaced != null) {
-                        replaced.compareRecords(result.get("replaced"), field -> doubt.logOnce("its compensation discards a "
-                                + "later change of " + field + " by restoring its old value or deleting its row. Apply the "
-                                + "inverse change, or first check that the row has the step's value"));
-                    }
+                    replaced.compareRecords(records, doubt::logOnce);
                 });
             }
             return verdict;

@@ -153,12 +153,11 @@ final class StepJson {
         }
     }
 
-    /** The cluster cannot tell a bare null from no result. {@code replaced} may be null. */
-    JsonNode encodeResult(StepMethod step, Object result, ReplacedValues replaced) {
+    /** The cluster cannot tell a bare null from no result. {@code records} are those of {@link ReplacedValues}. */
+    JsonNode encodeResult(StepMethod step, Object result, Map<String, String> records) {
         ObjectNode stored = createObject();
         stored.set("value", encode(step, "result", step.resultType, result, ignored -> { },
                 pointer -> stored.withArray("/sets").add(pointer)));
-        Map<String, String> records = replaced == null ? Map.of() : replaced.listRecords();
         if (!records.isEmpty() && stored.toString().getBytes(StandardCharsets.UTF_8).length < RESULT_BYTES_MAX) {
             records.forEach(stored.putObject("replaced")::put);
         }

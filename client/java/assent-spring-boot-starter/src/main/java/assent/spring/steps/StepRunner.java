@@ -37,8 +37,8 @@ final class StepRunner {
     final StepJson json;
     final Doubts doubts;
     final CompensationCheck compensations = new CompensationCheck();
-    /** The recent steps that have committed and had no callback yet. The cluster does not learn of a step's commit. */
-    final Slots<Boolean> committed = new Slots<>();
+    /** The changes of recent steps that have committed and had no callback yet. The cluster does not learn of a step's commit. */
+    final Slots<Map<String, String>> committed = new Slots<>();
     private final SpringInternals.Hooks hooks = SpringInternals.Hooks.resolve();
     private final StepSettings settings;
 
@@ -97,6 +97,7 @@ final class StepRunner {
             int isolation = method.isolation != ISOLATION_DEFAULT ? method.isolation : attempt.findIsolation(ISOLATION_DEFAULT);
             List<Object> owners = new ArrayList<>();
             StepMethod outer = (StepMethod) jta.getResource(StepMethod.class);
+            ReplacedValues replaced = createValueWatch(attempt.branch());
             Object result = scope.runStep(step, attempt, isolation, doubt, () -> {
                 String owner = registered != null ? registered
                         : register(method, attempt, payload.put("guardSchema", StepScope.locateTable(step)));
@@ -107,7 +108,7 @@ final class StepRunner {
                 }
                 jta.putResource(Overwrites.class, new Overwrites(doubt));
                 jta.putResource(StepMethod.class, method);
-                ReplacedValues replaced = method.cancel.takesResult() ? watchValues(attempt.branch()) : null;
+                jta.putResource(ReplacedValues.class, replaced);
                 Object value = runMethod(method, attempt.branch(), call);
                 if (!jta.getRollbackOnly()) {
                     json.requireUnchanged(method, call.getArguments(), payload.get("arguments"));
@@ -121,7 +122,7 @@ final class StepRunner {
                     checkListeners(doubt::warn);
                     runAfterListeners(() -> checkListeners(doubt::logOnce)); // the checks of assent.strict=all are fixed
                     if (method.keepsResult()) {
-                        runAfterListeners(() -> attempt.keepResult(json.encodeResult(method, value, replaced)));
+                        runAfterListeners(() -> attempt.keepResult(json.encodeResult(method, value, replaced.listRecords())));
                     }
                     if (BootClasses.HAS_JPA) {
                         owners.addAll(StepEntities.findOwners(value));
@@ -129,7 +130,7 @@ final class StepRunner {
                 }
                 return value;
             });
-            committed.swap(attempt.branch(), method.name, true);
+            committed.swap(attempt.branch(), method.name, replaced.listRecords());
             requests.report(service -> doubts.warnOfRequest(method, service));
             if (BootClasses.HAS_JPA) {
                 StepEntities.watchResult(method, result, owners, settings.beans(), jta);
@@ -148,11 +149,8 @@ final class StepRunner {
         }
     }
 
-    /** Call it in the transaction of a step or its compensation. */
-    ReplacedValues watchValues(String branch) {
-        ReplacedValues replaced = new ReplacedValues(text -> transactions.deriveKeys("value " + text, branch).get(0));
-        jta.putResource(ReplacedValues.class, replaced);
-        return replaced;
+    ReplacedValues createValueWatch(String branch) {
+        return new ReplacedValues(text -> transactions.deriveKeys("value " + text, branch).get(0));
     }
 
     /** The text of any other exception, or one that quotes a cause, may contain business data. */
