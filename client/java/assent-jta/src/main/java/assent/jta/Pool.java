@@ -31,8 +31,10 @@ final class Pool {
     /** MariaDB refuses a commit and a rollback with the same error. These statements may have attempted the latter. */
     private static final Pattern MAY_ROLL_BACK = Pattern.compile("(?i)\\b(?:rollback|call|execute)\\b");
     private static final String REFUSED_IN_BRANCH = "a statement that would commit cannot run in a global transaction. The "
-            + "server refuses DDL, TRUNCATE, LOCK TABLES, BEGIN, COMMIT and ROLLBACK, also those of a procedure, and any "
-            + "statement after a deadlock. Use DELETE instead of TRUNCATE, and run DDL outside the transaction";
+            + "server refuses DDL, TRUNCATE, LOCK TABLES, BEGIN, COMMIT and ROLLBACK, also those of a procedure. Use DELETE "
+            + "instead of TRUNCATE, and run DDL outside the transaction";
+    private static final String AFTER_DEADLOCK = "a deadlock has rolled back the entire branch, so the server refuses its "
+            + "further statements. Repeat the entire transaction";
     private static final String POSSIBLE_DEADLOCK = "the transaction holds locks in another database, so this may be a deadlock "
             + "across databases, which no server detects. Let all transactions lock the databases in the same order";
     private static final int MYSQL_LOCK_TIMEOUT = 1205;
@@ -116,6 +118,7 @@ final class Pool {
         private boolean hadSchema;
         private boolean mayMissTenant = true;
         private boolean hasHiddenWrite;
+        private boolean hasLostDeadlock;
         /** The application's statements have ended, and any further ones are this library's. */
         private boolean voting;
         /** PostgreSQL: the application has had the driver's objects. The session forgets that when it is released. */
@@ -225,6 +228,7 @@ final class Pool {
                     release(false);
                     throw refusal;
                 }
+                hasLostDeadlock |= session.isMysql() && "40001".equals(e.getSQLState());
                 if (session.isMysql() && "XAE07".equals(e.getSQLState())) {
                     SQLException refusal = explainRefusal(e);
                     throw sql == null || MAY_ROLL_BACK.matcher(sql).find() ? fail(refusal) : refusal;
@@ -236,14 +240,15 @@ final class Pool {
 
         /** Logs and handlers often omit a suppressed exception. The error keeps its class, by which frameworks translate it. */
         private SQLException explainRefusal(SQLException error) {
+            String reason = hasLostDeadlock ? AFTER_DEADLOCK : REFUSED_IN_BRANCH;
             SQLException explained;
             try {
                 explained = error.getClass().getConstructor(String.class, String.class, int.class)
-                        .newInstance(error.getMessage() + ": " + REFUSED_IN_BRANCH, error.getSQLState(), error.getErrorCode());
+                        .newInstance(error.getMessage() + ": " + reason, error.getSQLState(), error.getErrorCode());
             } catch (ReflectiveOperationException e) { // that of a batch
                 explained = error;
             }
-            explained.addSuppressed(new SQLException(REFUSED_IN_BRANCH));
+            explained.addSuppressed(new SQLException(reason));
             return explained;
         }
 
