@@ -84,6 +84,40 @@ def test_a_repetition_with_the_object_of_a_failed_transaction(assent_client, ban
     bank.check(102 if reloads else 103, 100)
 
 
+@pytest.mark.parametrize("amount, reloads, report", [(1, False, "logged"), (0, False, ""), (1, True, "")])
+def test_an_error_handler_that_saves_the_object_of_a_failed_transaction(assent_client, bank, caplog, amount, reloads, report):
+    async def test(layer):
+        row = stacks.DjangoAccount.objects.using(layer.handle).get(id=bank.account)
+        with contextlib.suppress(KeyError), assent_client.transaction(wait=90) as tx:
+            tx.join("postgresql", layer.handle)
+            row.balance += amount
+            row.save()
+            raise KeyError
+        if reloads:
+            row.refresh_from_db()
+        row.save()
+
+    with expect_report(report, "which writes them after all", caplog):
+        DJANGO.run(bank.servers[0], test)
+    bank.check(101 if report else 100, 100)
+
+
+@pytest.mark.parametrize("again, report", [(0, ""), (1, "logged")])
+def test_a_repetition_that_merges_the_object_of_a_failed_transaction(assent_client, bank, caplog, again, report):
+    server = bank.servers[0]
+    engine = sqlalchemy.create_engine(server.url, creator=server.connect, poolclass=sqlalchemy.NullPool)
+    row = Account(id=bank.account, balance=100)
+    with expect_report(report, "a block that has rolled back", caplog):
+        for commits in False, True:
+            with contextlib.suppress(KeyError):
+                with assent.sqlalchemy.begin(assent_client.transaction(wait=90), {Account: ("postgresql", engine)}) as session:
+                    row.balance += again if commits else 1
+                    session.merge(row)
+                    if not commits:
+                        raise KeyError
+    bank.check(101 + again, 100)
+
+
 @pytest.mark.parametrize("stack", [one for one in stacks.list_stacks() if one.server == "mariadb"
                                    and one.layer is not stacks.Driver and not stacks.is_async(one.driver)], ids=str)
 def test_a_repetition_after_a_lost_connection_names_that_loss(assent_client, bank, stack):

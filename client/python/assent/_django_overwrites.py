@@ -2,9 +2,7 @@
 
 import contextlib
 import copy
-import decimal
 import functools
-import weakref
 from collections.abc import Collection, Iterable, Sequence
 from typing import Any
 
@@ -17,14 +15,9 @@ from ._handler_scope import HandlerScope
 from ._local import enlisted, find_overwrites, find_replaced
 from ._methods import replace_method
 from ._overwrites import ROWS_MAX, EarlyLoads, RowKey, is_comparable
-from ._scope import Block, Scope, current, warn_once
+from ._reused_objects import RESTORED, check_reuse, saved, take_undone_numbers
+from ._scope import Scope, current, warn_once
 
-REUSED = (
-    "a block changes and saves a {} that still has its changes of a block that has rolled back: load it in the block"
-)
-
-# By the state of an object: the block that has last saved it, and the object's numbers.
-saved: weakref.WeakKeyDictionary[object, tuple[Block, dict[str, object]]] = weakref.WeakKeyDictionary()
 load_instance = vars(Model)["from_db"].__func__
 
 
@@ -62,14 +55,13 @@ def from_db(model: Any, db: str | None, field_names: Sequence[str], values: Sequ
     return load_instance(model, db, field_names, values, **options)
 
 
-def check_reuse(instance: Any, alias: str) -> None:
-    """A rollback does not restore an object's attributes."""
-    if isinstance(scope := current.get(), Block) and id(connections[alias].connection) in enlisted:
-        values = {name: value for name, value in vars(instance).items() if type(value) in (int, float, decimal.Decimal)}
-        block, earlier = saved.get(instance._state, (scope, values))
-        if block.has_failed and earlier != values:
-            warn_once(REUSED.format(type(instance).__name__))
-        saved[instance._state] = scope, values
+def check_restoration(sender: Any, instance: Any, using: str, update_fields: Collection[str] | None) -> None:
+    """Only the row shows whether the failed block had changed those numbers."""
+    if numbers := take_undone_numbers(instance, instance._state):
+        names = (one.attname for one in sender._meta.concrete_fields if not update_fields or one.name in update_fields)
+        written = {name: numbers[name] for name in names if name in numbers}
+        if written and sender._base_manager.using(using).filter(pk=instance.pk).exclude(**written).exists():
+            warn_once(RESTORED.format(type(instance).__name__))
 
 
 def note_refresh(refresh: Any, instance: Any, /, *args: Any, **options: Any) -> Any:
@@ -78,13 +70,16 @@ def note_refresh(refresh: Any, instance: Any, /, *args: Any, **options: Any) -> 
 
 
 def check_save(sender: Any, instance: Any, using: str, update_fields: Collection[str] | None, **_: object) -> None:
-    if (scope := current.get()) is None:
+    if (scope := current.get()) is not None and id(connections[using].connection) in enlisted:
+        check_reuse(instance, instance._state)
+    elif saved:
+        check_restoration(sender, instance, using, update_fields)
+    if scope is None:
         return
     meta, values = sender._meta, vars(instance)
     if (primary_key := values.get(meta.pk.attname)) is None:
         return
     key = meta.db_table, repr(primary_key)
-    check_reuse(instance, using)
     if (overwrites := find_overwrites(connections[using].connection)) is None:
         (find_early_loads(scope, using) or {}).pop((using, key), None)
         return

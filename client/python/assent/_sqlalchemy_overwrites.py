@@ -14,6 +14,7 @@ from sqlalchemy.sql.expression import RollbackToSavepointClause
 from ._local import find_markers, find_overwrites, find_replaced, is_at_branch
 from ._methods import replace_method
 from ._overwrites import LOST, Overwrites, Reader, RowKey, is_comparable
+from ._reused_objects import check_reuse
 from ._scope import current, warn_once
 from ._sqlalchemy_internals import is_row_update
 
@@ -137,6 +138,8 @@ def list_replaced(mapper: Any, instance: Any) -> dict[str, object]:
 def check_merge(merge: Callable[..., Any], session: Session, instance: Any, *args: Any, **options: Any) -> Any:
     """It copies all attributes, also those that the application has not changed."""
     merged, scope = merge(session, instance, *args, **options), current.get()
+    if merged is not instance:
+        check_reuse(instance, inspect(instance))
     if scope is not None and scope.step is not None and merged is not instance and (state := inspect(instance)).key:
         loaded = {name: state.dict[name] for name in state.unmodified & state.dict.keys()}
         loaded |= list_replaced(state.mapper, instance)

@@ -28,6 +28,7 @@ import java.sql.Connection;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.function.Consumer;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
@@ -150,15 +151,34 @@ class HiddenFailuresTest {
     void aWriteThatAnotherManagerDoesNotCoverIsReportedAtItsRollback() {
         TransactionTemplate other = new TransactionTemplate(new DataSourceTransactionManager(
                 new DriverManagerDataSource(POSTGRESQL)));
-        for (boolean commits : List.of(true, false)) {
-            assertWarns(s, commits ? null : "assent that it does not cover", () -> other.executeWithoutResult(status -> {
-                s.jdbc().update("update account set balance = balance + 1 where id = ?", account);
-                if (!commits) {
-                    status.setRollbackOnly();
-                }
-            }));
+        Consumer<Code> rollBack = work -> other.executeWithoutResult(status -> {
+            Shop.run(work);
+            status.setRollbackOnly();
+        });
+        Code change = () -> entities.find(Shop.Account.class, account).balance++;
+        for (Code write : List.<Code>of(() -> s.jdbc().update("update account set balance = balance + 1 where id = ?", account),
+                () -> s.run(true, change))) {
+            assertWarns(s, null, () -> other.executeWithoutResult(status -> Shop.run(write)));
+            assertWarns(s, "assent that it does not cover", () -> rollBack.accept(write));
         }
-        assertEquals(4, readBalance(POSTGRESQL, account));
+        assertWarns(s, null, () -> rollBack.accept(() -> s.run(true, () -> entities.find(Shop.Account.class, account))));
+        assertFalse(collectWarnings("assent.jta", "This may be", () -> rollBack.accept(() -> s.run(false, change))).toString()
+                .contains("does not cover"));
+        assertEquals(8, readBalance(POSTGRESQL, account));
+    }
+
+    @Test
+    void aRepetitionThatChangesTheEntityOfAFailedTransactionIsReported() {
+        for (int again : List.of(0, 1)) {
+            assertEquals(again != 0, collectWarnings("assent.spring", "This may be", () -> {
+                Shop.Account detached = entities.find(Shop.Account.class, account);
+                for (boolean commits : List.of(false, true)) {
+                    detached.balance += commits ? again : 1;
+                    s.run(commits, () -> entities.merge(detached));
+                }
+            }).toString().contains("still has its changes"));
+        }
+        assertEquals(3, readBalance(POSTGRESQL, account));
     }
 
     @Test

@@ -85,6 +85,8 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         private Transaction begun;
         /** Null unless it has begun within a guard on another pool. */
         private ForeignScope foreign;
+        /** Null unless it begins within the transaction of another manager, and does not ask for a new one. */
+        private UncoveredWrite enclosing;
         private Runnable restoreViews = () -> { };
 
         Scope(UserTransaction transaction) {
@@ -119,7 +121,9 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
 
     @Override
     protected JtaTransactionObject doGetJtaTransaction(UserTransaction transaction) {
-        return new Scope(transaction);
+        Scope scope = new Scope(transaction);
+        scope.enclosing = jta.isActive() || ForeignScope.hasTransaction() ? null : UncoveredWrite.find(jta);
+        return scope;
     }
 
     /** Without the library's transaction around it, an outermost {@code NESTED} method would be like a {@code REQUIRED} one. */
@@ -226,6 +230,9 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         }
         if (transaction instanceof Scope scope) {
             scope.begun = jta.getTransaction();
+            if (definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_REQUIRES_NEW) {
+                scope.enclosing = null;
+            }
         }
         if (changed != null) {
             jta.putResource(ChangedSessions.class, changed);
@@ -328,6 +335,10 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         }
         if (status.isNewTransaction()) {
             Mappers.evictLater(false);
+            if (status.getTransaction() instanceof Scope scope && scope.enclosing != null && jta.isActive()
+                    && !jta.getRollbackOnly() && hasWork(status)) {
+                scope.enclosing.noteCommit();
+            }
         } else if (jta.isActive() && jta.getResource(Deadline.class) instanceof Deadline deadline && deadline.status == status) {
             checkDeadline(deadline);
         }

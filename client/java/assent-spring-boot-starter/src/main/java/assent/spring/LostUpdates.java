@@ -76,8 +76,10 @@ final class LostUpdates {
     private synchronized void addListeners() {
         for (EntityManagerFactory unit : newUnits) {
             if (watchedUnits.add(unit instanceof EntityManagerFactoryInfo info ? info.getNativeEntityManagerFactory() : unit)) {
-                StaleEntities.installForGuard(unit, this::findUnlockedLoads, this::report)
-                        .ifPresent(events -> ClearedEntities.install(events, doubts));
+                StaleEntities.installForGuard(unit, this::findUnlockedLoads, this::report).ifPresent(events -> {
+                    ClearedEntities.install(events, doubts);
+                    ReusedEntities.install(events, doubts);
+                });
             }
         }
         newUnits.clear();

@@ -14,7 +14,6 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import javax.sql.DataSource;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.SimpleConnectionHandle;
-import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
@@ -31,29 +30,13 @@ record SpringFramework(AssentJta jta, String localManager, boolean sideManager, 
     private static final AtomicBoolean WARNED_OF_QUERY = new AtomicBoolean();
     private static final String DATABASE = "this database, where a write commits by itself";
 
-    /** Beside assent's own manager, another may mean to leave a write out, so only its rollback causes a warning. */
-    private record UncoveredWrite(AssentJta jta) implements WriteRule, TransactionSynchronization {
-        @Override
-        public void noteWrite() {
-            TransactionSynchronizationManager.registerSynchronization(this);
-        }
-
-        @Override
-        public void afterCompletion(int status) {
-            if (status == STATUS_ROLLED_BACK) {
-                jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, "the transaction of another manager has rolled back after a "
-                        + "write to a pool of assent that it does not cover, and that write stays. Use assent's manager");
-            }
-        }
-    }
-
     boolean hasLocalManager() {
         return localManager != null;
     }
 
     @Override
     public WriteRule findAutoCommitRule() {
-        return !hasSpringTransaction() ? null : hasLocalManager() ? this : new UncoveredWrite(jta);
+        return !hasSpringTransaction() ? null : hasLocalManager() ? this : () -> UncoveredWrite.find(jta).noteCommit();
     }
 
     /** A side manager's transaction that has not used its own database was evidently meant for assent's pools. */
@@ -120,7 +103,7 @@ record SpringFramework(AssentJta jta, String localManager, boolean sideManager, 
     }
 
     /** While the callbacks after a completion run, the transaction is still active, but the synchronization is not. */
-    private static boolean hasSpringTransaction() {
+    static boolean hasSpringTransaction() {
         return TransactionSynchronizationManager.isActualTransactionActive()
                 && TransactionSynchronizationManager.isSynchronizationActive();
     }
