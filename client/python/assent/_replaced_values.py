@@ -1,4 +1,4 @@
-"""Finds a compensation that moves a number by another amount, or discards a change that has followed its step.
+"""Finds a compensation that does not move a number back by its step's amount, or that discards a later change.
 
 One that applies the inverse change arrives at the old value only if nothing came between, so it is never reported.
 """
@@ -9,7 +9,7 @@ import decimal
 import enum
 import re
 import uuid
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from ._scope import warn_once
@@ -29,6 +29,14 @@ OTHER_AMOUNT = (
     "the compensation of {} moves {}.{} back by another amount than the step has moved it: let the step return the "
     "amount, and use that result"
 )
+REPEATED = "a callback of {} repeats the step's change of {}.{}: reverse it in a compensation, and omit it in a confirm"
+OMITTED = "the compensation of {} leaves the step's change of {}, but reverses another"
+ROUNDED = (
+    "the compensation of {} gives {}.{} more decimals than its column has, and rounding a half is not symmetric: round "
+    "the amount in the step and its compensation"
+)
+COUNT = "+1"  # the difference of a counter, which may be meant to stay
+Cell = tuple[str, str, str]  # a table, key and column
 
 
 def format_value(value: Any) -> str | None:
@@ -52,14 +60,18 @@ def find_difference(old: Any, new: Any) -> decimal.Decimal | None:
     return EXACT.subtract(new, old) if is_exact else None
 
 
-class ReplacedValues:
-    """The columns that a step or compensation has changed through an ORM's objects."""
+def ends_in_half(old: Any, new: Any) -> bool:
+    """Whether the new value lies halfway between two that the column can hold."""
+    is_decimal = type(old) is type(new) is decimal.Decimal and old.is_finite() and new.is_finite()
+    return is_decimal and 2 * abs(EXACT.remainder(EXACT.scaleb(new, -old.as_tuple().exponent), 1)) == 1
 
-    def __init__(self, sign: Callable[[str], str], records: Mapping[str, str] | None = None) -> None:
-        """A compensation passes the `records` of its step."""
-        self._records = records or {}
+
+class ReplacedValues:
+    """The columns that a step or callback has changed through an ORM's objects."""
+
+    def __init__(self, sign: Callable[[str], str]) -> None:
         self._sign = sign  # operators can read the records
-        self._changes: dict[tuple[str, str, str], tuple[object, object]] = {}  # by table, key and column
+        self._changes: dict[Cell, tuple[object, object]] = {}
         self._unexplained = collections.Counter[str]()  # by table: its updates, less those of objects
 
     def note_update(self, table: str) -> None:
@@ -75,32 +87,54 @@ class ReplacedValues:
             first = self._changes.get((*key, column), (NO_ROW if old is None else old[column],))[0]
             self._changes[*key, column] = first, NO_ROW if new is None else new.get(column, first)
 
-    def _sign_value(self, cell: tuple[str, str, str], value: object) -> str:
+    def _sign_value(self, cell: Cell, value: object) -> str:
         return self._sign(repr((cell, format_value(value))))[:8]
 
-    def list_records(self) -> dict[str, str]:
-        """For each value that a step has replaced, the one that it has left; and for each direction, the difference."""
-        records: dict[str, str] = {}
+    def _name_cell(self, cell: Cell) -> str:
+        return f"{cell[0]}.{cell[2]} {self._sign_value(cell, True)}"
+
+    def _sign_difference(self, cell: Cell, difference: decimal.Decimal) -> str:
+        return COUNT if difference == 1 else "-+"[difference > 0] + self._sign_value(cell, difference)
+
+    def _list_changes(self) -> Iterator[tuple[Cell, object, object]]:
+        """Unless SQL may have changed the same column."""
         for cell, (old, new) in self._changes.items():
-            if len(records) < RECORDS_MAX and self._is_comparable(cell, old, new) and is_stored_exactly(old, new):
+            if len({format_value(old), format_value(new)} - {None}) == 2 and self._unexplained[cell[0].lower()] <= 0:
+                yield cell, old, new
+
+    def list_records(self) -> dict[str, str]:
+        """For each value that a step has replaced, the one that it has left; and for each number, the difference."""
+        records: dict[str, str] = {}
+        for cell, old, new in self._list_changes():
+            if len(records) < RECORDS_MAX and is_stored_exactly(old, new):
                 records[self._sign_value(cell, old)] = self._sign_value(cell, new)
                 if (difference := find_difference(old, new)) and not STATUS.search(cell[2]):
-                    records[self._sign_value(cell, difference > 0)] = self._sign_value(cell, difference)
+                    records[self._name_cell(cell)] = self._sign_difference(cell, difference)
         return records
 
-    def _is_comparable(self, cell: tuple[str, str, str], old: object, new: object) -> bool:
-        return len({format_value(old), format_value(new)} - {None}) == 2 and self._unexplained[cell[0].lower()] <= 0
+    def check_callback(self, step: str, records: Mapping[str, str]) -> None:
+        """Call it after any callback of the step that has left `records`."""
+        for cell, old, new in self._list_changes() if records else ():
+            moved, difference = records.get(self._name_cell(cell), COUNT), find_difference(old, new)
+            if difference and moved != COUNT and moved == self._sign_difference(cell, difference):
+                warn_once(REPEATED.format(step, cell[0], cell[2]))
 
-    def compare(self, step: str) -> None:
-        """Call it after a compensation."""
-        records = self._records
+    def check_compensation(self, step: str, records: Mapping[str, str]) -> None:
+        omitted, has_reversed = dict(records), False
         for cell, (found, restored) in self._changes.items():
-            left = records.get(self._sign_value(cell, restored))
-            is_changed = format_value(found) not in (None, format_value(restored))
+            if format_value(found) is not None and format_value(found) == format_value(restored):
+                continue
+            moved, left = omitted.pop(self._name_cell(cell), ""), records.get(self._sign_value(cell, restored))
             is_alike = restored is not NO_ROW or (type(found) in NUMBERS and found != 0)
-            if left and is_changed and is_alike and left != self._sign_value(cell, found):
+            if left and format_value(found) is not None and is_alike and left != self._sign_value(cell, found):
                 warn_once(DISCARDED.format(step, cell[0], cell[2]))
-            elif self._is_comparable(cell, found, restored) and (difference := find_difference(found, restored)):
-                moved = records.get(self._sign_value(cell, difference < 0))
-                if moved and moved != self._sign_value(cell, EXACT.minus(difference)):
+            elif ends_in_half(found, restored):
+                warn_once(ROUNDED.format(step, cell[0], cell[2]))
+            elif moved and (difference := find_difference(found, restored)):
+                undone = self._sign_difference(cell, EXACT.minus(difference))
+                has_reversed |= moved == undone
+                if moved != undone and moved[0] == undone[0] and self._unexplained[cell[0].lower()] <= 0:
                     warn_once(OTHER_AMOUNT.format(step, cell[0], cell[2]))
+        if has_reversed and not +self._unexplained and len(self._changes) < CHANGES_MAX:  # or it works in another way
+            for key in (key for key, moved in omitted.items() if " " in key and moved != COUNT):
+                warn_once(OMITTED.format(step, key.rpartition(" ")[0]))

@@ -408,10 +408,10 @@ class Steps:
                     await database.create_guard_table(self._table)
                 await create_identity(database, self._table)
 
-    def _watch_values(self, call: Call, records: Mapping[str, str] | None = None) -> ReplacedValues:
+    def _watch_values(self, call: Call) -> ReplacedValues:
         """Without settings, it is a test that sends nothing."""
         key = self._settings[1][0] if self._settings else b""
-        return ReplacedValues(functools.partial(derive_key, key, call.branch), records)
+        return ReplacedValues(functools.partial(derive_key, key, call.branch))
 
     async def _flag_failed_hook(self, handle: object, call: Call) -> None:
         """A repetition would find the callback done, and would not run its hooks."""
@@ -584,9 +584,7 @@ class Steps:
                 if lost:
                     warn_once(OTHER_SCHEMA.format(declaration.name))
                 if declaration.runs_callback(work.verdict):
-                    records = (kept or {}).get(REPLACED) or committed_branches.get(call.branch)
-                    if call.op == "cancel" and records:
-                        work.local.replaced = self._watch_values(call, records)
+                    work.local.replaced = self._watch_values(call)
                     await overwrites.lock_rows(work.local)
                     await invoke(declaration, call.op, work, stored, names)
                     work.function = declaration.callbacks[call.op]
@@ -600,8 +598,11 @@ class Steps:
             check_missed_rows(declaration, call.op, work.local)
         if work.verdict == "RUN" and call.op == "cancel":
             compare_tables(declaration, work.token, work.local)
-            if work.local.replaced is not None and not work.local.has_hidden_write:
-                work.local.replaced.compare(declaration.name)
+        if work.verdict == "RUN" and work.local.replaced is not None and not work.local.has_hidden_write:
+            records = (kept or {}).get(REPLACED) or committed_branches.get(call.branch, {})
+            work.local.replaced.check_callback(declaration.name, records)
+            if call.op == "cancel":
+                work.local.replaced.check_compensation(declaration.name, records)
         if work.verdict in REFUSALS:
             raise Refused(f"{work.verdict}: {REFUSALS[work.verdict]}")
 

@@ -65,6 +65,12 @@ public final class StepTransactions {
             return 1L << (checksum - 1) % 61;
         }
 
+        /** The rows that it has updated or deleted, or the largest number if a function may have changed any. */
+        public long countModified() {
+            return written == ALL ? Long.MAX_VALUE
+                    : tables.values().stream().mapToLong(rows -> rows.updated() + rows.deleted()).sum();
+        }
+
         /** A statement may write any table that it names. */
         public boolean mayHaveWritten(Predicate<String> table) {
             return statements.stream().flatMap(sql -> UnseenWrites.listWords(sql).stream()).anyMatch(table);

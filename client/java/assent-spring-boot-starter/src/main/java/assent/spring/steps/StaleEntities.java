@@ -144,6 +144,9 @@ public final class StaleEntities {
     /** A state is null if the row does not exist. A version changes with any other field. */
     private void noteValues(EntityPersister persister, Object id, Object[] before, Object[] after) {
         if (jta.isActive() && jta.getResource(ReplacedValues.class) instanceof ReplacedValues replaced) {
+            if (before != null) {
+                replaced.noteRow();
+            }
             String[] names = persister.getPropertyNames();
             for (int i = 0; i < names.length; i++) {
                 if (persister.getPropertyUpdateability()[i] && !isVersion(persister, names[i])) {

@@ -122,10 +122,7 @@ final class StepCallbacks {
                 StepEntities.watchGivenResult(arguments[method.parameterKeys.size()], doubt, runner.jta);
             }
             ReplacedValues replaced = runner.createValueWatch(call.branch());
-            Map<String, String> records = committed && doubt.compensates() ? findRecords(method, call, result) : Map.of();
-            if (!records.isEmpty()) {
-                runner.jta.putResource(ReplacedValues.class, replaced);
-            }
+            runner.jta.putResource(ReplacedValues.class, replaced);
             if (callback.takesStep()) {
                 arguments[arguments.length - 1] = current;
             }
@@ -148,7 +145,11 @@ final class StepCallbacks {
                     if (committed) {
                         runner.compensations.checkCallback(step, call, token, changes, doubt);
                     }
-                    replaced.compareRecords(records, doubt::logOnce);
+                    if (committed && doubt.compensates()) {
+                        replaced.checkCompensation(findRecords(method, call, result), changes.countModified(), doubt::logOnce);
+                    } else if (committed) {
+                        replaced.checkConfirm(findRecords(method, call, result), doubt::logOnce);
+                    }
                 });
             }
             return verdict;
