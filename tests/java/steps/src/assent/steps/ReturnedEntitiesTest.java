@@ -9,6 +9,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.spring.steps.SagaStep;
 import assent.spring.steps.StepTester;
+import assent.spring.steps.TccStep;
 import jakarta.persistence.CascadeType;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManager;
@@ -19,6 +20,7 @@ import jakarta.persistence.LockModeType;
 import jakarta.persistence.ManyToOne;
 import jakarta.persistence.OneToMany;
 import jakarta.persistence.Table;
+import java.math.BigDecimal;
 import java.util.List;
 import java.util.Set;
 import java.util.function.Consumer;
@@ -35,6 +37,7 @@ import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.annotation.Isolation;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.TransactionTemplate;
+import org.springframework.web.client.RestClientException;
 
 /** What a caller changes in the associations of a step's result is lost, because that entity is detached. */
 class ReturnedEntitiesTest {
@@ -62,6 +65,7 @@ class ReturnedEntitiesTest {
         Parcel parcel;
         int weight;
         int scans;
+        BigDecimal price = BigDecimal.TEN;
 
         void scan() {
             scans++;
@@ -120,17 +124,30 @@ class ReturnedEntitiesTest {
             }
         }
 
-        @SagaStep(compensate = "refill")
-        public void drain(int id, int limit) {
-            Piece piece = entities.find(Piece.class, id);
-            piece.weight -= Math.min(limit, piece.weight);
-            piece.scan();
+        @TccStep(confirm = "finish", cancel = "abandon")
+        public void move(int id, String done, String later) {
+            change(id, done);
         }
 
-        void refill(int id, int limit) {
+        void finish(int id, String done, String later) {
+            change(id, later);
+        }
+
+        void abandon(int id, String done, String later) {
+            change(id, later);
+        }
+
+        /** The differences of weight and price, and optionally one of weight in SQL. Each call also counts a scan. */
+        private static void change(int id, String differences) {
+            String[] parts = differences.split(" ");
             Piece piece = entities.find(Piece.class, id);
-            piece.weight += limit;
+            piece.weight += Integer.parseInt(parts[0]);
+            piece.price = piece.price.add(new BigDecimal(parts[1]));
             piece.scan();
+            if (parts.length > 2) {
+                entities.flush();
+                s.jdbc().update("update piece set weight = weight + " + parts[2] + " where id = ?", id);
+            }
         }
 
         @SagaStep(compensate = "unscan")
@@ -154,7 +171,8 @@ class ReturnedEntitiesTest {
     @BeforeAll
     static void start() {
         Service.connect(POSTGRESQL).execute("create table returned_parcel (id int primary key, loads int, label_id int); "
-                + "create table piece (id int primary key, parcel_id int, weight int, scans int default 0)");
+                + "create table piece (id int primary key, parcel_id int, weight int, scans int default 0, "
+                + "price numeric(9, 2) default 10)");
         s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.datasource-resource=bank-a",
                 "spring.main.sources=" + Depot.class.getName() + "," + Dispatcher.class.getName() + ","
                         + StepTester.class.getName(),
@@ -211,14 +229,16 @@ class ReturnedEntitiesTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"10, 10", "15, 15"})
-    void aCompensationOfAnotherAmountCausesAWarning(int limit, int weight) {
+    @CsvSource({"-5 2.5, 5 -2.5, false, ", "-5 2.5, 0 -2.5 5, false, ", "-5 2.5, 0 0, false, ", "0 0.254, 0 -0.254, false, ",
+        "-5 0, 0 5, true, ", "-5 0, 8 0, false, weight back by another amount", "-1 0, -1 0, false, instead of reversing it",
+        "-5 2.5, 0 -2.5, false, Piece.weight. but reverses another", "0 0.255, 0 -0.255, false, price more decimals",
+        "-5 0, -5 0, true, its confirm repeats"})
+    void aCallbackThatDoesNotFitTheAmountsOfItsStepCausesAWarning(String done, String later, boolean commits, String warning) {
         int id = openAccount(POSTGRESQL);
         Service.connect(POSTGRESQL).execute("insert into piece values (" + id + ", null, 10)");
-        assertEquals(weight != 10, StepsTest.collectWarnings("assent.spring", "", () -> Service.awaitEnd(s.run(false,
-                () -> s.context.getBean(Depot.class).drain(id, limit)))).toString().contains("back by another amount"));
-        assertEquals(weight,
-                Service.connect(POSTGRESQL).queryForObject("select weight from piece where id = ?", Integer.class, id));
+        String found = StepsTest.collectWarnings("assent.spring", "", () -> Service.awaitEnd(s.run(commits,
+                () -> s.context.getBean(Depot.class).move(id, done, later)))).toString();
+        assertTrue(found.matches(warning == null ? "\\[]" : ".*" + warning + ".*"), found);
     }
 
     @Test
@@ -235,6 +255,17 @@ class ReturnedEntitiesTest {
         assertEquals(3, Service.connect(POSTGRESQL).queryForObject("select scans from piece where id = ?", Integer.class, id));
         assertTrue(assertThrows(IllegalStateException.class, () -> s.run(true, () -> depot.scan(id).scan())).getMessage()
                 .contains("has changed the field scans"));
+    }
+
+    @Test
+    void theCauseAtTheEndOfAChainReachesTheFirstCaller() {
+        Dispatcher caller = s.context.getBean(Dispatcher.class);
+        Throwable[] notes = assertThrows(RestClientException.class, () -> caller.run(() -> s.call(s, () -> {
+            assertThrows(RestClientException.class, () -> s.call(s, s.jta::setRollbackOnly));
+            throw new AssertionError("no exception handler takes it");
+        }))).getSuppressed();
+        assertEquals(1, notes.length);
+        assertTrue(notes[0].getMessage().matches(".* 500: CONFLICT: POST .* 500: cannot vote.*"), notes[0].getMessage());
     }
 
     @ParameterizedTest

@@ -279,6 +279,11 @@ public final class AssentJta
         return isJoined() || isInStep() || isActive() && activeTransaction().isOfGuard;
     }
 
+    /** Not part of the API. Why the library will roll the thread's transaction back, or null. It has no business data. */
+    public AssentException findOwnFailure() {
+        return isActive() && activeTransaction().firstFailure instanceof AssentException failure ? failure : null;
+    }
+
     /** Not part of the API. Whether the thread's transaction is that of a joined request that may change data, such as a POST. */
     public boolean isChangingRequest() {
         return requireTransaction().isChangingRequest;

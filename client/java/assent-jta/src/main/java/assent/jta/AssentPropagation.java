@@ -481,6 +481,11 @@ public final class AssentPropagation {
                     || !transaction.listOwnWrites().isEmpty();
         }
 
+        /** Not part of the API. The text for {@link #REFUSAL_HEADER} if the library has failed the request; or null. */
+        public String explainFailure() {
+            return transaction.firstFailure instanceof AssentException failure ? failure.getMessage() : null;
+        }
+
         /** Not part of the API. Whether its vote is certain to fail. */
         public boolean isRollbackOnly() {
             return transaction.delegate.getRollbackOnly();

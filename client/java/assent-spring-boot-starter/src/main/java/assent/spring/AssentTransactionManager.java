@@ -284,6 +284,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         }
         if (beans != null && status.hasTransaction() && status.isNewSynchronization()) {
             TransactionSynchronizationManager.registerSynchronization(new UnwatchedSources(jta.doubtPolicy(), beans));
+            TransactionSynchronizationManager.registerSynchronization(new FirstFailure(jta));
         }
         if (hidesViews && status.isNewSynchronization()) {
             TransactionSynchronizationManager.registerSynchronization(new Restoration(ending.get().views.hide()));

@@ -160,6 +160,9 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
         if (joined != null && joined.voteHeader() != null) {
             response.setHeader(AssentPropagation.VOTE_HEADER, joined.voteHeader());
         }
+        if (joined != null && joined.explainFailure() != null && !response.containsHeader(AssentPropagation.REFUSAL_HEADER)) {
+            response.setHeader(AssentPropagation.REFUSAL_HEADER, formatHeader(joined.explainFailure()));
+        }
         if (joined != null && joined.writtenTables() != null) {
             response.setHeader(AssentPropagation.WRITTEN_TABLES_HEADER, joined.writtenTables());
         }
