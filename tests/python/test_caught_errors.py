@@ -84,7 +84,8 @@ def test_a_repetition_with_the_object_of_a_failed_transaction(assent_client, ban
     bank.check(102 if reloads else 103, 100)
 
 
-@pytest.mark.parametrize("amount, reloads, report", [(1, False, "logged"), (0, False, ""), (1, True, "")])
+@pytest.mark.parametrize("amount, reloads, report", [(1, [], "logged"), (0, [], ""), (1, None, ""), (1, ["balance"], ""),
+                                                     (1, ["id"], "logged")])
 def test_an_error_handler_that_saves_the_object_of_a_failed_transaction(assent_client, bank, caplog, amount, reloads, report):
     async def test(layer):
         row = stacks.DjangoAccount.objects.using(layer.handle).get(id=bank.account)
@@ -93,8 +94,7 @@ def test_an_error_handler_that_saves_the_object_of_a_failed_transaction(assent_c
             row.balance += amount
             row.save()
             raise KeyError
-        if reloads:
-            row.refresh_from_db()
+        row.refresh_from_db(fields=reloads)
         row.save()
 
     with expect_report(report, "which writes them after all", caplog):
@@ -120,14 +120,16 @@ def test_a_repetition_that_merges_the_object_of_a_failed_transaction(assent_clie
 
 @pytest.mark.parametrize("stack", [one for one in stacks.list_stacks() if one.server == "mariadb"
                                    and one.layer is not stacks.Driver and not stacks.is_async(one.driver)], ids=str)
-def test_a_repetition_after_a_lost_connection_names_that_loss(assent_client, bank, stack):
+@pytest.mark.parametrize("repeats", [False, True])
+def test_the_error_after_a_lost_connection_names_that_loss(assent_client, bank, stack, repeats):
     async def test(layer):
         with pytest.raises(Exception, match="the connection is lost"), assent_client.transaction() as tx:
             tx.join("mariadb", layer.handle)
             bank.servers[1].run(f"kill {tx._members[0].local.database.get_session()}")
-            with contextlib.suppress(Exception):
+            if repeats:
+                with contextlib.suppress(Exception):
+                    await layer.add(bank.account, 1)
                 await layer.add(bank.account, 1)
-            await layer.add(bank.account, 1)
 
     stack.run(bank.servers[1], test)
     bank.check(100, 100)

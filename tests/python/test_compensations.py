@@ -20,6 +20,12 @@ from assent._step_checks import Trial
 client, shop = test_steps.client, test_steps.shop
 
 
+@orm.registry().mapped
+class Fund:
+    __table__ = sqlalchemy.Table("fund", sqlalchemy.MetaData(), sqlalchemy.Column("id", sqlalchemy.Text, primary_key=True),
+                                 sqlalchemy.Column("free", sqlalchemy.Integer), sqlalchemy.Column("held", sqlalchemy.Numeric))
+
+
 def forget_calls():
     for value in vars(_call_sites).values():
         if isinstance(value, _call_sites.Recent):
@@ -98,6 +104,12 @@ def test_the_tables_of_a_compensation_that_takes_the_result(sqlite, caplog, done
         run(trial.finish("cancel"))
 
 
+def test_the_error_of_an_empty_compensation_says_that_it_is_empty(sqlite):
+    with pytest.raises(KeyError, match="work that has not committed"):
+        with UNSIGNED.enter(sqlite.connect, make_request("compensate", secrets.token_hex(8))):
+            raise KeyError
+
+
 def test_false_fails_a_step_even_if_its_compensation_takes_the_result(sqlite):
     step = assent.Steps(sqlite.connect).saga_step(compensate=lambda _, result: None, name="a")(lambda _: False)
     with pytest.raises(assent.Error, match="returned False"):
@@ -127,9 +139,10 @@ def test_a_compensation_that_does_not_reverse_the_change_of_its_step(shop, clien
     shop.inside |= dict.fromkeys(["cancel", "undo"], lambda session: change(session, undone))
     for step, done, undone, report in [
             (shop.saga, [-10], [15], "logged"), (shop.tcc, [10], [-9], "logged"), (shop.saga, [4, 6], [-10], ""),
+            (shop.saga, [-1], [-1], "logged"),
             (shop.saga, [1], [1], ""), (shop.saga, [10, "bulk"], [-3], ""), (shop.saga, [10], ["bulk", -3], "")]:
         shop.server.run(f"insert into account values ('{(name := secrets.token_hex(8))}', 100)")
-        with expect_report(report, "moves account.balance back by another amount", caplog):
+        with expect_report(report, "account.balance", caplog):
             with pytest.raises(KeyError), client.transaction() as tx:
                 shop.send((step, 0))
                 raise KeyError
@@ -147,6 +160,31 @@ def test_a_compensation_that_does_not_reverse_the_change_of_its_step(shop, clien
                 shop.server.run(f"update account set balance = balance + {rival} where id = '{name}'")
                 raise KeyError
             shop.check(tx, "ROLLED_BACK", 100)
+
+
+@pytest.mark.parametrize("done, op, later, warning", [
+    ("-5 2.5", "cancel", "5 -2.5", ""), ("-5 2.5", "cancel", "0 0", ""), ("1 2.5", "cancel", "0 -2.5", ""),
+    ("0 0.254", "cancel", "0 -0.254", ""), ("-5 0", "confirm", "0 5", ""), ("-5 0", "confirm", "-5 0", "repeats the step's"),
+    ("-5 2.5", "cancel", "0 -2.5", "leaves the step's change of fund.free"), ("0 0.255", "cancel", "0 -0.255", "more decimals")])
+def test_a_callback_that_does_not_fit_the_amounts_of_its_step(assent_client, bank, caplog, done, op, later, warning):
+    def change(session, differences):
+        fund = session.get(Fund, bank.account, with_for_update=True)
+        fund.free += int(differences.split()[0])
+        fund.held += decimal.Decimal(differences.split()[1])
+
+    server = bank.servers[0]
+    server.run("create table if not exists fund (id text primary key, free int, held numeric(9, 2))")
+    server.run(f"insert into fund values ('{bank.account}', 10, 10)")
+    engine = sqlalchemy.create_engine(server.url, creator=server.connect, poolclass=sqlalchemy.NullPool)
+    step = assent.Steps(engine).tcc_step(confirm=lambda session: change(session, later), name="move",
+                                         cancel=lambda session: change(session, later))(lambda session: change(session, done))
+
+    async def run_and_finish():
+        await (trial := Trial()).run(step)
+        await trial.finish(op)
+
+    run(run_and_finish())
+    assert warning in caplog.text if warning else "of move" not in caplog.text
 
 
 @for_kinds(["fastapi-pymysql-mariadb", "wsgi-psycopg-postgresql"])

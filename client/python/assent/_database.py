@@ -24,6 +24,7 @@ Row = tuple[Any, ...]
 
 GUARD_TABLE = "assent_branch"
 MISSING_TABLE = "42P01", 1146
+DISCONNECTIONS = 1927, 2006, 2013  # mysqlclient does not close such a connection
 NOT_ENROLLED = "AT mode is not installed in this database: enrol its tables first (assentctl at enrol)"
 KEEPS_SNAPSHOT = "select 1 as assent_found where pg_catalog.current_setting('transaction_isolation') not like ?"
 ENDED = (
@@ -327,7 +328,7 @@ class Database:
         except Exception as error:
             if self.is_closed():
                 raise
-            raise Error("CONFLICT", ENDED) from error
+            raise Error("CONFLICT", CLOSED if error.args and error.args[0] in DISCONNECTIONS else ENDED) from error
 
     async def has_irreversible_writes(self) -> bool:
         """Whether the branch has changed a table without transactions."""

@@ -15,7 +15,7 @@ from ._handler_scope import HandlerScope
 from ._local import enlisted, find_overwrites, find_replaced
 from ._methods import replace_method
 from ._overwrites import ROWS_MAX, EarlyLoads, RowKey, is_comparable
-from ._reused_objects import RESTORED, check_reuse, saved, take_undone_numbers
+from ._reused_objects import RESTORED, check_reuse, forget_numbers, saved, take_undone_numbers
 from ._scope import Scope, current, warn_once
 
 load_instance = vars(Model)["from_db"].__func__
@@ -65,7 +65,7 @@ def check_restoration(sender: Any, instance: Any, using: str, update_fields: Col
 
 
 def note_refresh(refresh: Any, instance: Any, /, *args: Any, **options: Any) -> Any:
-    saved.pop(instance._state, None)
+    forget_numbers(instance._state, options.get("fields", args[1] if len(args) > 1 else None))
     return refresh(instance, *args, **options)
 
 

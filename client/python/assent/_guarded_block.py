@@ -70,6 +70,9 @@ DISCARDED = (
     "the guard has discarded the writes of a repeated call or message: write only if it is the first, and do work "
     "that each delivery needs in a transaction of its own, in assent.outside()"
 )
+NOT_FIRST = (
+    "this call is a repetition, or the compensation of work that has not committed: work only if it is the first"
+)
 HIDDEN_TABLE = (
     "the block has changed its search_path or database, which hides the table of guard rows: restore it before the "
     "block ends, or give the guard the table as SCHEMA.NAME"
@@ -330,6 +333,8 @@ class GuardedBlock:
                 scope.abandoned += local.list_handles()
                 if verdict == "RUN" and isinstance(error, Exception) and not self._may_have_escaped:
                     await self._check_early_end(error)
+                elif verdict in ("EMPTY", "DUPLICATE") and self.is_delivered and isinstance(error, Exception):
+                    add_note(error, NOT_FIRST)
                 if isinstance(error, ExceptionGroup) and all(isinstance(one, Refused) for one in error.exceptions):
                     self._is_refused = classify_exception(error.exceptions[0]) == "FAILURE"
                     raise error.exceptions[0] from error  # of a TaskGroup; a framework would respond with 500

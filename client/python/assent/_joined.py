@@ -73,7 +73,8 @@ NO_HANDLER = (
 )
 REPEATED = (
     "this request has been delivered before, so an HTTP client or proxy has probably retried it, as after a 503 or a "
-    "timeout: turn that off, and repeat the caller's transaction instead"
+    "timeout: turn that off, and repeat the caller's transaction instead.  A service that passes its own request's "
+    "headers on causes this too"
 )
 
 

@@ -16,7 +16,7 @@ from typing import Any
 from ._blocking import is_in_event_loop, resolve, run, shield
 from ._call import Call
 from ._call_sites import check_consumer_write
-from ._database import ENDED, Database, list_classes
+from ._database import DISCONNECTIONS, ENDED, Database, list_classes
 from ._drivers import is_connection, wrap_connection
 from ._errors import Error
 from ._foreign import is_insert, read_error_code
@@ -58,7 +58,6 @@ DEADLOCK = "a deadlock or conflict has rolled back the entire branch, with its s
 NOT_SERIALIZABLE = "a serialization failure recurs, because the branch keeps its snapshot"
 INTERRUPTION = "a cancellation or timeout has interrupted a statement, so the connection is closed with all its work"
 DISCONNECTED = "the connection is lost, with all its work"
-DISCONNECTIONS = 1927, 2006, 2013  # mysqlclient does not close such a connection
 SKIPPED_ROWS = (
     "a compensation or cancel reads with SKIP LOCKED, so it may leave a row that is locked as it is, but counts as "
     "done: wait for the locks"
@@ -213,7 +212,7 @@ class Local:
         self.written_tables: dict[str, bool] | None = None  # of a step or callback, with whether it changed old rows
         self.inner_tables: dict[str, bool] = {}  # the same of the steps that its step has called
         self.row_counts: dict[tuple[str, str], list[int]] = {}  # of its own, by table and verb; below 1: unknown
-        self.replaced: ReplacedValues | None = None  # of a step or its compensation
+        self.replaced: ReplacedValues | None = None  # of a step or callback
         self.missed = MissedRows()
         self.failures: dict[str, dict[str, list[Effect]]] = {}  # by statement and values
         self.loss = ""  # why it has ended, which the application may have caught

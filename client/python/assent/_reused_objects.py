@@ -2,6 +2,7 @@
 
 import decimal
 import weakref
+from collections.abc import Collection
 
 from ._scope import Block, current, warn_once
 
@@ -23,9 +24,15 @@ def check_reuse(instance: object, state: object) -> None:
     if isinstance(scope := current.get(), Block):
         values = list_numbers(instance)
         block, earlier = saved.get(state, (scope, values))
-        if block.has_failed and earlier != values:
+        if block.has_failed and not earlier.items() <= values.items():
             warn_once(REUSED.format(type(instance).__name__))
         saved[state] = scope, values
+
+
+def forget_numbers(state: object, names: object) -> None:
+    """The object is loaded again: the attributes that a collection of `names` has, or else all."""
+    if (entry := saved.pop(state, None)) and isinstance(names, Collection):
+        saved[state] = entry[0], {name: value for name, value in entry[1].items() if name not in names}
 
 
 def take_undone_numbers(instance: object, state: object) -> dict[str, object]:
