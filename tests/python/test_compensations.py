@@ -163,9 +163,9 @@ def test_a_compensation_that_does_not_reverse_the_change_of_its_step(shop, clien
 
 
 @pytest.mark.parametrize("done, op, later, warning", [
-    ("-5 2.5", "cancel", "5 -2.5", ""), ("-5 2.5", "cancel", "0 0", ""), ("1 2.5", "cancel", "0 -2.5", ""),
+    ("-5 2.5", "cancel", "5 -2.5", ""), ("-5 2.5", "cancel", "0 0", ""), ("5 2.5", "cancel", "0 -2.5", ""),
     ("0 0.254", "cancel", "0 -0.254", ""), ("-5 0", "confirm", "0 5", ""), ("-5 0", "confirm", "-5 0", "repeats the step's"),
-    ("-5 2.5", "cancel", "0 -2.5", "leaves the step's change of fund.free"), ("0 0.255", "cancel", "0 -0.255", "more decimals")])
+    ("-5 2.5", "cancel", "0 -2.5", "has taken from fund.free"), ("0 0.255", "cancel", "0 -0.255", "more decimals")])
 def test_a_callback_that_does_not_fit_the_amounts_of_its_step(assent_client, bank, caplog, done, op, later, warning):
     def change(session, differences):
         fund = session.get(Fund, bank.account, with_for_update=True)

@@ -27,14 +27,18 @@ DISCARDED = (
 )
 OTHER_AMOUNT = (
     "the compensation of {} moves {}.{} back by another amount than the step has moved it: let the step return the "
-    "amount, and use that result"
+    "amount and use that result, unless the difference is deliberate, as a fee is"
 )
 REPEATED = "a callback of {} repeats the step's change of {}.{}: reverse it in a compensation, and omit it in a confirm"
-OMITTED = "the compensation of {} leaves the step's change of {}, but reverses another"
+OMITTED = (
+    "the compensation of {} reverses one number, but does not give back what the step has taken from {}: reverse that "
+    "too, unless it is meant to stay"
+)
 ROUNDED = (
     "the compensation of {} gives {}.{} more decimals than its column has, and rounding a half is not symmetric: round "
     "the amount in the step and its compensation"
 )
+HALF = decimal.Decimal("0.5")
 COUNT = "+1"  # the difference of a counter, which may be meant to stay
 Cell = tuple[str, str, str]  # a table, key and column
 
@@ -63,7 +67,7 @@ def find_difference(old: Any, new: Any) -> decimal.Decimal | None:
 def ends_in_half(old: Any, new: Any) -> bool:
     """Whether the new value lies halfway between two that the column can hold."""
     is_decimal = type(old) is type(new) is decimal.Decimal and old.is_finite() and new.is_finite()
-    return is_decimal and 2 * abs(EXACT.remainder(EXACT.scaleb(new, -old.as_tuple().exponent), 1)) == 1
+    return is_decimal and EXACT.remainder(EXACT.scaleb(new, -old.as_tuple().exponent), 1).copy_abs() == HALF
 
 
 class ReplacedValues:
@@ -136,5 +140,5 @@ class ReplacedValues:
                 if moved != undone and moved[0] == undone[0] and self._unexplained[cell[0].lower()] <= 0:
                     warn_once(OTHER_AMOUNT.format(step, cell[0], cell[2]))
         if has_reversed and not +self._unexplained and len(self._changes) < CHANGES_MAX:  # or it works in another way
-            for key in (key for key, moved in omitted.items() if " " in key and moved != COUNT):
+            for key in (key for key, moved in omitted.items() if moved.startswith("-")):  # others may be statistics
                 warn_once(OMITTED.format(step, key.rpartition(" ")[0]))

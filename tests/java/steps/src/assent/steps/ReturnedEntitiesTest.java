@@ -231,8 +231,8 @@ class ReturnedEntitiesTest {
     @ParameterizedTest
     @CsvSource({"-5 2.5, 5 -2.5, false, ", "-5 2.5, 0 -2.5 5, false, ", "-5 2.5, 0 0, false, ", "0 0.254, 0 -0.254, false, ",
         "-5 0, 0 5, true, ", "-5 0, 8 0, false, weight back by another amount", "-1 0, -1 0, false, instead of reversing it",
-        "-5 2.5, 0 -2.5, false, Piece.weight. but reverses another", "0 0.255, 0 -0.255, false, price more decimals",
-        "-5 0, -5 0, true, its confirm repeats"})
+        "-5 2.5, 0 -2.5, false, has taken from .*Piece.weight", "0 0.255, 0 -0.255, false, price more decimals",
+        "5 2.5, 0 -2.5, false, ", "-5 0, -5 0, true, its confirm repeats"})
     void aCallbackThatDoesNotFitTheAmountsOfItsStepCausesAWarning(String done, String later, boolean commits, String warning) {
         int id = openAccount(POSTGRESQL);
         Service.connect(POSTGRESQL).execute("insert into piece values (" + id + ", null, 10)");

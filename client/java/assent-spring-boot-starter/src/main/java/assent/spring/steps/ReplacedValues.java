@@ -121,8 +121,12 @@ final class ReplacedValues {
             }
         }
         if (hasReversed && modifiedRows <= rows && changes.size() < CHANGES_MAX) { // otherwise it undoes the step in another way
-            omitted.keySet().stream().filter(key -> key.contains(" ") && !omitted.get(key).equals(COUNT)).forEach(key -> reporter
-                    .accept("its compensation leaves the step's change of " + key.split(" ")[0] + ", but reverses another"));
+            omitted.forEach((key, moved) -> {
+                if (moved.startsWith("-")) { // an increase may be that of a statistic
+                    reporter.accept("its compensation reverses one number, but does not give back what the step has taken from "
+                            + key.split(" ")[0] + ". Reverse that too");
+                }
+            });
         }
     }
 
