@@ -328,7 +328,7 @@ def test_the_values_of_the_setting(client):
         assert _scope.check_strict(value) == expected
     for create in (lambda: assent.Guard(key=None, strict="al"), lambda: client.transaction(strict="ALL").__enter__(),
                    lambda: assent.fastapi.JoinMiddleware(None, engines={}, client=client, key=KEY, strict="every")):
-        with pytest.raises(ValueError, match='False, True or "all"'):
+        with pytest.raises(ValueError, match='False, True, "all" or "pedantic"'):
             create()
 
 

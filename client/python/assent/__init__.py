@@ -8,7 +8,7 @@ from ._client import AsyncClient, Branch, Client, Step, VectorStamp
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown, Refused
 from ._guard import AsyncGuard, Guard
 from ._outbox import AsyncOutbox, Outbox
-from ._scope import outside
+from ._scope import accept_warnings, outside
 from ._state import State
 from ._steps import Steps, get_step_id
 from ._transaction import AsyncTransaction, Transaction
@@ -38,6 +38,7 @@ __all__ = [
     "Steps",
     "Transaction",
     "VectorStamp",
+    "accept_warnings",
     "get_step_id",
     "outside",
 ]

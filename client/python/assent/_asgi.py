@@ -159,7 +159,7 @@ class JoinMiddleware:
         key      the secret that the services share; by default ASSENT_PROPAGATION_KEY
         required the paths that refuse a request without a transaction, such as "/credit" or "/stock/**"
         strict   refuse a write by a thread that a joined request has started without its context.
-                 "all" also refuses the work that otherwise causes a warning
+                 "all" and "pedantic" also refuse work that otherwise causes a warning
         unseen_writes  "warn", "refuse" or "allow" work that may miss a write
         """
         self._unseen_writes = check_policy(unseen_writes)

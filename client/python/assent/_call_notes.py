@@ -10,7 +10,7 @@ import zlib
 from ._call import Call, make_scoped_key
 from ._database import Database
 from ._rows import CONFIRMED
-from ._scope import warn_once
+from ._scope import report_doubt
 
 CHECKSUM = (1 << 32) - 1  # of an action's request, or of a consumer's functions
 HAS_REQUEST = 1 << 32
@@ -57,4 +57,4 @@ def compare_effects(action: str, done: int, undone: int) -> None:
     """Those outside the database, by the notes of an action and its compensation."""
     for effect, warning in (HAS_REQUEST, KEPT_REQUEST), (HAS_HOOKS, KEPT_HOOK):
         if done & effect and not undone & effect:
-            warn_once(warning.format(action))
+            report_doubt(warning.format(action))

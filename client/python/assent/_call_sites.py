@@ -22,7 +22,7 @@ from typing import Any, NamedTuple, TypeVar
 from ._call import Call, make_scoped_key
 from ._call_notes import compute_checksum
 from ._overwrites import EarlyLoads
-from ._scope import Block, current, is_incidental, warn_once
+from ._scope import Block, current, is_incidental, report_doubt, warn_once
 
 T = TypeVar("T")
 
@@ -246,7 +246,7 @@ def compare_operations(call: Call, digest: int, recorded: int) -> None:
     with entries_lock:
         earlier = recorded or requests.get((make_scoped_key(call), call.branch, UNDONE_OPERATIONS[call.op]))
     if earlier == digest:
-        warn_once(SAME_WORK.format(call.op, UNDONE_OPERATIONS[call.op]))
+        report_doubt(SAME_WORK.format(call.op, UNDONE_OPERATIONS[call.op]))
 
 
 def check_consumer_write(name: str) -> None:

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Collection, Sequence
 
-from ._scope import warn_once
+from ._scope import report_doubt
 from ._sql_text import LOCKED_TABLE, LOCKING_READ
 
 LOCK = re.compile(rf"{LOCKING_READ.pattern}|_xact_lock\w*\s*\(|^lock\s")
@@ -60,7 +60,7 @@ class Locks:
                 other._is_behind_lock |= other._has_snapshot and other._has_read
         elif "from" in text and (not is_write or "select" in text):
             if self._is_behind_lock and not is_write:
-                warn_once(SNAPSHOT.format(self.resource))
+                report_doubt(SNAPSHOT.format(self.resource))
             self._has_read = True
             self._order.has_write_lock_over_request = False  # it may rely on the locks of its requests in turn
             for other in others:
@@ -72,7 +72,7 @@ class Locks:
     def check_undecided_reads(self) -> None:
         """In AT, only a write finds out that another transaction holds a row."""
         for tables in self._unwritten:
-            warn_once(UNDECIDED_READ.format(self.resource, " and ".join(sorted(tables))))
+            report_doubt(UNDECIDED_READ.format(self.resource, " and ".join(sorted(tables))))
 
     def is_guarding(self, others: Sequence["Locks"]) -> bool:
         """Whether the next holder of its locks would read what one of them writes."""
@@ -104,7 +104,7 @@ class CommitOrder:
     def check_early_commit(self) -> None:
         """The branches commit before the decision."""
         for branch in self._locks_over_requests:
-            warn_once(EARLY_COMMIT.format(branch.resource))
+            report_doubt(EARLY_COMMIT.format(branch.resource))
         if any(branch.has_written for branch in self.branches):
             for branch in self.branches:
                 branch.check_undecided_reads()
@@ -118,13 +118,13 @@ class CommitOrder:
                 or (branch.has_locked and writes_elsewhere)
                 or branch.is_guarding(self.branches)
             ):
-                warn_once(NESTED.format(branch.resource))
+                report_doubt(NESTED.format(branch.resource))
             elif branch.has_brief_lock and (writes_elsewhere or self._has_writing_request):
-                warn_once(SHARED.format(branch.resource))
+                report_doubt(SHARED.format(branch.resource))
         waiting, order = sorted(self.branches, key=lambda branch: branch.has_locked), []
         while waiting:
             index = next((index for index, branch in enumerate(waiting) if not branch.is_guarding(waiting)), None)
             if index is None and not is_nested:
-                warn_once(NO_ORDER.format(" and ".join(sorted(branch.resource for branch in waiting))))
+                report_doubt(NO_ORDER.format(" and ".join(sorted(branch.resource for branch in waiting))))
             order.append(self.branches.index(waiting.pop(index or 0)))
         return order

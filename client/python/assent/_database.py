@@ -17,7 +17,7 @@ from typing import Any, ClassVar
 from ._blocking import resolve, shield
 from ._errors import Error, add_note
 from ._psycopg_hooks import Precede, observers
-from ._scope import warn_once
+from ._scope import report_doubt
 from ._sql_text import SETS_ISOLATION, read_start
 
 Row = tuple[Any, ...]
@@ -215,7 +215,7 @@ class Database:
     def check_isolation(self, sql: str) -> None:
         """The application runs `sql` in the transaction."""
         if not self.HAS_SETTINGS and SETS_ISOLATION.match(read_start(sql, 64)):
-            warn_once(LATE_ISOLATION)
+            report_doubt(LATE_ISOLATION)
 
     def needs_marker_now(self) -> bool:
         """Whether statements may escape `intercept_statements()`, and the caller may run one at once."""

@@ -22,7 +22,7 @@ from . import _values
 from ._call_sites import is_application_code
 from ._database import list_classes
 from ._errors import Error
-from ._scope import current, warn_once, warn_or_refuse
+from ._scope import current, report_doubt, warn_once, warn_or_refuse
 from ._step_databases import list_session_listeners
 
 NAME = re.compile(r"[A-Za-z0-9._-]{1,100}")
@@ -277,7 +277,7 @@ class Declaration:
         """A callback that assigns to the parameter too may derive the same value."""
         for callback in self.callbacks.values() if self.function.reassigned else ():
             for name in sorted(self.function.reassigned & callback.parameters.keys() - callback.reassigned):
-                warn_once(
+                report_doubt(
                     f"the step {self.name} assigns to its parameter {name}, but {callback.name} gets the caller's "
                     "value: use another variable, and return what the callback needs as the result"
                 )
@@ -287,7 +287,7 @@ class Declaration:
         for op, callback in self.callbacks.items():
             for name, value in callback.read_inputs().items():
                 if (first := self._inputs[op].setdefault(name, value)) is not value and first != value:
-                    warn_once(
+                    report_doubt(
                         f"{callback.name} reads {name}, which changes while the service runs, so it may get another "
                         f"value than the step {self.name} had: pass it as an argument, or read it through a function "
                         "if it is meant to be current"
@@ -301,18 +301,18 @@ class Declaration:
                 if any(map(is_request, use.list_values())) and (
                     is_thread_local(variable) or variable.name not in listed
                 ):
-                    warn_once(
+                    report_doubt(
                         f"{reader} uses the module {use.module}, which holds the current request, user or tenant, but "
                         f"may run without the request of the step {self.name}: pass the value as an argument"
                     )
             elif is_thread_local(variable):
                 if any(isinstance(one, _values.PLAIN) or is_request(one) for one in use.list_values()):  # no connection
-                    warn_once(
+                    report_doubt(
                         f"{reader} reads a threading.local or asgiref's Local, but may run in another thread than the "
                         f"step {self.name}: pass the value as an argument"
                     )
             elif variable.name not in listed and variable in contextvars.copy_context():
-                warn_once(
+                report_doubt(
                     f"{reader} reads the context variable {variable.name}, but may not get the value that "
                     f"the step {self.name} has: list the variable in Steps(context=) or ASSENT_STEP_CONTEXT"
                 )
@@ -414,7 +414,7 @@ class Declaration:
                 message = f"{function.name} has returned None against its type, but counts as done: to fail, raise"
                 warn_or_refuse(current.get(), message)
             elif result is None and function is self.function and self.keeps_result and not function.has_result_type():
-                warn_once(
+                report_doubt(
                     f"{function.name} has returned None, but a callback takes its result: flush before reading a "
                     "generated id, or declare a return type that includes None"
                 )

@@ -19,7 +19,7 @@ from ._foreign import query
 from ._hook_threads import PendingHooks
 from ._local import Local
 from ._overwrites import Overwrites
-from ._scope import current, install_hooks, log, outside, warn_once
+from ._scope import current, install_hooks, log, outside, report_doubt, warn_once
 
 HELD = "_assent_held"
 OWN_PACKAGES = "", "django", __package__
@@ -72,7 +72,7 @@ class DjangoLocal(Local):
         if wrapper.vendor == "postgresql" and (caller := getattr(wrapper, REPLACED, None)) and caller.connection:
             with contextlib.suppress(wrapper.Database.Error):  # the caller's transaction has failed
                 if query(caller.connection, "show search_path") != query(wrapper.connection, "show search_path"):
-                    warn_once(OTHER_PATH)
+                    report_doubt(OTHER_PATH)
         return await super().read_schemas()
 
     def watch_overwrites(self, overwrites: Overwrites) -> None:

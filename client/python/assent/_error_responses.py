@@ -12,7 +12,7 @@ from typing import Any
 
 from ._errors import Refused
 from ._handler_scope import get_handler_scope
-from ._scope import current, warn_once
+from ._scope import current, report_doubt, warn_once
 
 KEY = "assent.outcome"  # in a WSGI environment
 ONGOING = 425
@@ -84,7 +84,7 @@ def check_returned_error(result: object) -> None:
     scope, outcome = current.get(), current_outcome.get()
     takes_part = get_handler_scope() or (scope and scope.is_joined) or (outcome and outcome.has_committed())
     if takes_part and isinstance(status, int) and 400 <= status < 600:
-        warn_once(RETURNED_ERROR.format(description))
+        report_doubt(RETURNED_ERROR.format(description))
 
 
 @contextlib.contextmanager

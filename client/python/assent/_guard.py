@@ -19,7 +19,7 @@ from ._handler import current_handler, is_left_by_return
 from ._handler_scope import HandlerScope, get_handler_scope
 from ._local import Local, is_connector, open_local
 from ._rows import FIRST_STATES, TRIED
-from ._scope import Strict, check_strict, current, install_fastapi_hooks, warn_once, warn_or_refuse
+from ._scope import LEVELS, Strict, check_strict, current, install_fastapi_hooks, warn_once, warn_or_refuse
 from ._single_use import make_context
 
 Headers = Mapping[str, object] | Iterable[tuple[str, object]] | None
@@ -117,7 +117,7 @@ class BaseGuard:
         """key     the content of the nodes' `branch-secret` file, or several of them.  None accepts unsigned calls.
         strict  refuse a write through another alias or engine inside a block, unless `outside()` declares it,
                 and stop a branch whose handler responds with an error after its commit.
-                "all" also refuses the work that otherwise causes a warning
+                "all" and "pedantic" also refuse work that otherwise causes a warning
         """
         self._strict = check_strict(strict)
         self._is_strict = bool(strict)
@@ -171,7 +171,7 @@ class AsyncGuard(BaseGuard):
         if call.op not in FIRST_STATES:
             raise Refused(f"the guard does not know the operation {call.op!r}", 400)
         if of_call := get_handler_scope():
-            of_call.note_block(self._strict == "all")
+            of_call.note_block(self._strict in LEVELS)
         await record_contradiction(connection, self._table, call)
         request._open_blocks.append(call)
         outcome = find_outcome() if handler is None else None

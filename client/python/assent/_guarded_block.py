@@ -38,6 +38,7 @@ from ._scope import (
     enter_scope,
     get_transaction,
     log,
+    report_doubt,
     warn_once,
     warn_or_refuse,
 )
@@ -278,6 +279,7 @@ class GuardedBlock:
             await self._stack.enter_async_context(
                 run_transaction(local, functools.partial(self._note_commit, on_commit), self._watch_hooks)
             )
+            self._stack.push(self._check_doubts)
             local.database.watch_deadline()
             if self._call.op == "query" or local.may_stop_loop:
                 await local.database.limit_lock_wait()
@@ -352,15 +354,15 @@ class GuardedBlock:
             if is_repeated and (has_work(scope) or local.has_driver_writes()):
                 warn_once(DISCARDED)
             if verdict == "RUN" and self.is_delivered and (report := await self._find_missed_rows(scope)):
-                report() if handler is None else handler.doubt_success(report)
+                self._doubt_success(scope, handler, report)
             await self._finish(verdict)
             if verdict == "RUN":
                 if cause := explain_no_write(scope, local.owner):
                     await self._judge_no_write(scope, cause, may_have_written, handler)
                 elif self.expects_change and not may_have_written and has_only_counted_writes(scope, local.owner):
-                    warn_once(NO_ROW)
+                    scope.doubts.add(NO_ROW)
                 check_losses(scope)
-            with local._translate_errors():
+            with local._translate_errors(), scope.doubts.collect():
                 if self._call.branch.startswith("consumer:"):
                     await self._check_consumer(verdict)
                 elif verdict == "RUN" and self.is_delivered and not self.is_message:
@@ -371,6 +373,16 @@ class GuardedBlock:
                 await self._await_response(handler, has_write)
             else:
                 self._report_idleness()
+
+    def _check_doubts(self, kind: object, error: object, traceback: object) -> None:
+        """The commit follows, also if it has waited for the response."""
+        if kind is None and self._scope is not None:
+            self._scope.check_doubts()
+
+    @staticmethod
+    def _doubt_success(scope: Block, handler: Handler | None, report: Callable[[], None]) -> None:
+        report = scope.doubts.collect()(report)
+        report() if handler is None else handler.doubt_success(report)
 
     @contextlib.contextmanager
     def _explain_failure(self, may_refuse: bool) -> Iterator[None]:
@@ -406,9 +418,9 @@ class GuardedBlock:
         local = self._local
         if has_work(scope) or local.driver_writes:
             if not scope.has_declared_work and any(one.kind == "write" and one.is_undone for one in scope.effects[-1]):
-                return functools.partial(warn_once, PARTLY_UNDONE)
+                return functools.partial(report_doubt, PARTLY_UNDONE)
             if not (scope.has_declared_work or local.missed) and ends_with_failure(scope):
-                return functools.partial(warn_once, FAILED_LAST)
+                return functools.partial(report_doubt, FAILED_LAST)
             return local.report_missed_rows if local.missed else None
         if scope.has_declared_work or local.before_commit:
             return None
@@ -422,7 +434,7 @@ class GuardedBlock:
         else:
             message = NO_CHANGE if local.parent else EMPTY_DELIVERY
             is_empty = local.has_driver_miss or await local.has_only_read()
-        return functools.partial(warn_once, message) if is_empty else None
+        return functools.partial(report_doubt, message) if is_empty else None
 
     async def _judge_no_write(self, scope: Block, cause: NoWrite, is_hidden: bool, handler: Handler | None) -> None:
         """No statement has reported a write that remains.  With `is_hidden`, a query may have made one."""
@@ -430,8 +442,7 @@ class GuardedBlock:
         is_due = bool(local.parent) and not (scope.has_declared_work or has_work(scope) or local.before_commit)
         if is_hidden:
             if is_due and self.expects_change and local.has_hidden_write and await local.database.has_no_changes():
-                warn = functools.partial(warn_once, NO_ROW)
-                warn() if handler is None else handler.doubt_success(warn)
+                self._doubt_success(scope, handler, functools.partial(report_doubt, NO_ROW))
         elif cause != "none" and handler and handler.is_declared and local.source is not None and handler.can_hold():
             self._idleness = NO_WRITE
         else:
@@ -439,8 +450,8 @@ class GuardedBlock:
             self._idleness = NO_CHANGE if cause == "none" and self.is_delivered and is_due else ""
             is_idle = local.has_statements and not (scope.has_declared_work or has_work(scope) or local.before_commit)
             if cause == "none" and self.is_delivered and FIRST_STATES[self._call.op] != TRIED and is_idle:
-                warn = functools.partial(warn_once, IDLE_CALLBACK.format(self._call.op))
-                warn() if handler is None else handler.doubt_success(warn)
+                message = IDLE_CALLBACK.format(self._call.op)
+                self._doubt_success(scope, handler, functools.partial(report_doubt, message))
 
     async def _check_consumer(self, verdict: str) -> None:
         database, call = self._local.database, self._call

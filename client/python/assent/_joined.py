@@ -203,7 +203,7 @@ class JoinedRequest:
         else:
             has_run = any(local.has_statements for local in members)  # a middleware may have copied ASGI's scope
             if not (route or has_run or scope.has_declared_work or has_later_work):
-                warn_once(NO_HANDLER)
+                scope.doubts.add(NO_HANDLER)
             return
         self.tx._tables.report(message.format(f"{self._request.method} {route}"), may_refuse=False)
 
@@ -231,11 +231,12 @@ class JoinedRequest:
                 message = SEVERAL.format(f"{self._request.method} {route}", resource) + SNAPSHOT * shares_snapshot
                 self.tx._tables.report(message, may_refuse=shares_snapshot and not local.is_autocommit)
             if local.transactions > local.writing_transactions > 0 and self.tx._tables.policy != "allow":
-                await check_deferred_triggers(local)
+                with self.tx._scope.doubts.collect():
+                    await check_deferred_triggers(local)
         if status == 302:
             self.tx._scope.suspect(FOUND)
         elif status == 303 and not route:  # a middleware may have logged its refusal
-            warn_once(NO_HANDLER)
+            self.tx._scope.doubts.add(NO_HANDLER)
         if exception := self.tx._scope.exception:
             message = f"the handler of a joined request has raised {exception}, which became a successful response"
             if self._is_strict or isinstance(self.tx, DeferredTransaction):

@@ -15,7 +15,7 @@ from sqlalchemy.orm import Session, SessionTransaction
 
 from ._joined_sessions import RESUMES, Binding, find_binding
 from ._methods import name_calling_module, replace_method
-from ._scope import REMEDY, current, warn_once, warn_or_refuse
+from ._scope import REMEDY, current, report_doubt, warn_or_refuse
 from ._sqlalchemy import sessions
 from ._sqlalchemy_hooks import watch_raw_connection
 from ._sqlalchemy_internals import CoreSession, LazyConnection, has_own_listeners
@@ -54,7 +54,7 @@ class JoinedConnection(LazyConnection):
                 self._begin_separately()
             return getattr(super(), name)(*args, **options)
         if has_own_listeners(self):
-            warn_once(LISTENERS)
+            report_doubt(LISTENERS)
         if self._session.in_transaction():
             return getattr(self._session.connection(), name)(*args, **options)
         # After a query it gives the branch back, because the application may keep it open beside other sessions.

@@ -39,7 +39,7 @@ from ._savepoints import (
     record_effect,
     watch_miss,
 )
-from ._scope import Block, HookScope, current, is_incidental, warn_once
+from ._scope import Block, HookScope, current, is_incidental, report_doubt, warn_once
 from ._sql_text import JOINED_UPDATE, WRITE, calls_routine, has_writing_clause, read_start, reads_catalog
 from ._unseen_writes import TableUsage, check_outside_rows
 
@@ -154,7 +154,7 @@ def follow_statement(
         if attempts := local.failures.get(str(sql)):
             note_repetition(attempts.pop(repr(values), []))
         if local.undone_xid and "skip locked" in str(sql).lower():
-            warn_once(SKIPPED_ROWS)
+            report_doubt(SKIPPED_ROWS)
         local.database.note_statement(str(sql))
         if local.parent:  # only a refused action asks
             verb = read_start(str(sql), 32)
@@ -233,7 +233,7 @@ class Local:
             is_update = found[0].startswith("update")
             is_change = has_written and found[0].startswith(("update", "delete"))
             if has_written and found[1] in self.inner_tables and (is_change or self.inner_tables[found[1]]):
-                warn_once(
+                report_doubt(
                     f"a step writes to {found[1]} after a step that it has called, which is nevertheless compensated "
                     "first: call both steps from their caller"
                 )
@@ -271,7 +271,7 @@ class Local:
 
     def report_missed_rows(self) -> None:
         for table in self.missed.list_tables():
-            warn_once(MISSED.format(table))
+            report_doubt(MISSED.format(table))
 
     def watch_overwrites(self, overwrites: Overwrites) -> None:
         """Only an ORM knows what an update replaces."""

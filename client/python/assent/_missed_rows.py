@@ -10,7 +10,7 @@ from typing import Any
 from ._database import list_classes
 from ._foreign import query, read_error_code
 from ._mysql import ABORTING_ERRORS, DUPLICATE_ERRORS, FAILED_IN_BULK, MAY_INSERT_IN_BULK
-from ._scope import warn_once
+from ._scope import report_doubt, warn_once
 from ._sql_text import INCREMENT, WRITE, read_start, split_condition
 
 CONNECTIONS_MAX = 1000
@@ -103,7 +103,7 @@ def check_lastval(driver: object, sql: object) -> None:
     if (known := transactions.get(id(driver))) and known.has_drawn_position:
         known.has_drawn_position = False
         if "lastval(" in str(sql).lower():
-            warn_once(LASTVAL)
+            report_doubt(LASTVAL)
 
 
 def is_inserting_in_bulk(driver: Any) -> bool:

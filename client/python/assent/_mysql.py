@@ -12,7 +12,7 @@ from ._database import NOT_ENROLLED, Database, Row, list_classes
 from ._errors import Error, add_note
 from ._methods import replace_method
 from ._psycopg_hooks import Precede
-from ._scope import warn_once
+from ._scope import report_doubt
 from ._sql_text import read_start, strip_values
 
 XA_FORMAT = 1634956148
@@ -191,7 +191,7 @@ class MySql(Database):
             self._note_result(0)
             await self.note_error(error)
             if error.args[:1] in DUPLICATE_ERRORS and await self.execute(MAY_INSERT_IN_BULK):
-                warn_once(FAILED_IN_BULK)
+                report_doubt(FAILED_IN_BULK)
             raise
         self._note_result(self.connection.affected_rows() or self._count_matches())
         if self.deadline is not None and getattr(getattr(self.connection, "_result", None), "unbuffered_active", False):

@@ -32,7 +32,7 @@ from ._outbox_message import Message, create_message
 from ._outbox_prepared import UNVERIFIED, Prepared, Preparer, requeue_all, submit_all
 from ._outbox_table import Denied, Sender, Table, build_parent_columns, read_table, stamp_rows
 from ._postgresql import PostgreSql
-from ._scope import current, get_transaction, install_framework_hooks, log, warn_once
+from ._scope import current, get_transaction, install_framework_hooks, log, report_doubt, warn_once
 from ._transport import quote
 
 if TYPE_CHECKING:
@@ -87,7 +87,7 @@ def check_key_resource(url: str, key: str | None, resource: str) -> None:
         return
     (resources := get_key_resources(hash((tx.xid, url, key)))).add(resource)
     if len(resources) > 1:
-        warn_once(
+        report_doubt(
             "a transaction sends messages with one key through the outboxes of two databases, which deliver them in "
             "any order: send them through one"
         )
@@ -96,7 +96,7 @@ def check_key_resource(url: str, key: str | None, resource: str) -> None:
 def check_undoing_message(xid: str, url: str, key: str | None) -> None:
     recent = waiting_targets.copy()
     if hash((xid, url)) in recent or hash((xid, key)) in recent:
-        warn_once(
+        report_doubt(
             "a compensation or cancel sends a message, but the rollback deletes that of its step, so a consumer gets "
             "only the second.  If they describe changes, send both with independent=True, or none in the "
             "compensation.  If they describe the current state, send the second with independent=True"
@@ -125,11 +125,11 @@ class Pending:
             check_sent_messages(hooks, own)
             known = get_outside_transaction(self.database.connection)
             for loss in sorted(known.losses):
-                warn_once(loss)
+                report_doubt(loss)
             tables, known.missed = known.missed.list_tables(), MissedRows()
             for table in tables:
                 if (scope := current.get()) is None or not scope.is_deliberate:
-                    warn_once(MISSED.format(table))
+                    report_doubt(MISSED.format(table))
 
     async def before_commit(self) -> None:
         """Call it after the transaction's last statement.  If it fails, roll back.  It may be repeated."""
@@ -191,7 +191,7 @@ def check_missing_key(send: F) -> F:
         xid = await send(outbox, transaction, *args, **options)
         lacks_key = options.get("key", "") is None
         if lacks_key and (await open_sender(transaction, outbox._resource)).has_object_without_id():
-            warn_once(UNFLUSHED_KEY)
+            report_doubt(UNFLUSHED_KEY)
         return xid
 
     return cast(F, send_checked)

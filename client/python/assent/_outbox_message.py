@@ -11,7 +11,7 @@ from typing import Any
 
 from . import _json
 from ._errors import Error
-from ._scope import warn_once
+from ._scope import report_doubt
 
 NAME_BYTES_MAX = 128
 KEY_BYTES_MAX = 1024
@@ -91,7 +91,7 @@ def warn_of_json_text(payload: object) -> None:
     if isinstance(payload, str) and payload.lstrip()[:1] in ("{", "["):
         with contextlib.suppress(ValueError, RecursionError):
             json.loads(payload)
-            warn_once(ENCODED_TWICE)
+            report_doubt(ENCODED_TWICE)
 
 
 @dataclasses.dataclass

@@ -155,7 +155,7 @@ class ServiceCall:
                 self._tx._commit_order.record_request()
             self._has_work = reports_work(headers)
             if not self._has_work and self._has_moved(str(self._message.url)):
-                warn_once(IDLE_TARGET.format(self._name))
+                self._tx._scope.doubts.add(IDLE_TARGET.format(self._name))
             if STEP_HEADER in headers:
                 await record_call(self._scope, "step", f"a step of {self._name}")
             elif self._has_work or self._message.may_write():

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from ._database import KEEPS_SNAPSHOT, Database
 from ._errors import Error
 from ._foreign import read_error_code
-from ._scope import warn_once
+from ._scope import report_doubt
 from ._sql_text import LOCKING_READ, WORD
 from ._unlocked_updates import UnlockedUpdates
 
@@ -92,7 +92,7 @@ class Overwrites:
         with contextlib.suppress(Exception):  # the transaction has failed, which its end reports
             if warnings and not (database.HAS_SETTINGS and await database.execute(KEEPS_SNAPSHOT, "read %")):
                 for warning in warnings:
-                    warn_once(warning)
+                    report_doubt(warning)
 
     def _has_objects(self, table: str) -> bool:
         """Whether an update of `table` may be that of an object which was compared or locked."""
@@ -135,7 +135,7 @@ class Overwrites:
             self.is_reading = False
 
     def _report_change(self, key: RowKey, reader: Reader) -> None:
-        warn_once(self._warning.format(key[0]))
+        report_doubt(self._warning.format(key[0]))
 
 
 class RepeatableOverwrites(Overwrites):

@@ -4,7 +4,7 @@ import decimal
 import weakref
 from collections.abc import Collection
 
-from ._scope import Block, current, warn_once
+from ._scope import Block, current, report_doubt
 
 REUSED = (
     "a block changes and saves a {} that still has its changes of a block that has rolled back: load it in the block"
@@ -25,7 +25,7 @@ def check_reuse(instance: object, state: object) -> None:
         values = list_numbers(instance)
         block, earlier = saved.get(state, (scope, values))
         if block.has_failed and not earlier.items() <= values.items():
-            warn_once(REUSED.format(type(instance).__name__))
+            report_doubt(REUSED.format(type(instance).__name__))
         saved[state] = scope, values
 
 

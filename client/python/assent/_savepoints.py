@@ -229,7 +229,7 @@ def check_last_call(block: Block, rollback: int) -> None:
         return
     index, last = kept[-1]
     if index < rollback and last.kind != "write" and not last.savepoint:
-        warn_once(
+        block.doubts.add(
             f"a session has rolled back after {last.description}, which commits nevertheless: to undo that too, "
             "let an exception leave the block.  Otherwise make the attempt in a begin_nested()"
         )

@@ -34,13 +34,16 @@ if TYPE_CHECKING:
     from ._transaction import BaseTransaction
     from ._unseen_writes import Tables
 
-Strict = bool | Literal["all"]
+Strict = bool | Literal["all", "pedantic"]
+
+LEVELS = "all", "pedantic"  # each includes the settings before it
 
 BOOLEAN_WORDS = "", "0", "1", "true", "false", "t", "f", "yes", "no", "y", "n", "on", "off"
 REMEDY = "or declare a deliberate write with assent.outside()"
 THREAD_REMEDY = f"start the thread with asyncio.to_thread() or contextvars.copy_context(), {REMEDY}"
 # The application does not expect a rollback to undo what these modules write, and may not know that they do.
 INCIDENTAL_MODULES = {"logging", "django.core.cache.backends.db", "django.contrib.sessions.backends.db"}
+ACCEPTANCE = "If that is correct, call assent.accept_warnings() in the block, handler, step or callback that does it"
 CALL_STACKS_MAX = 1000
 CLOSED_GENERATOR = (
     "a generator is closed within a block, as after a `break` in the loop over it, so the work of that last item is "
@@ -70,12 +73,66 @@ def warn_or_refuse(scope: "Scope | None", message: str, is_due: bool = False) ->
         raise scope.fail(message)
 
 
+def report_doubt(message: str) -> None:
+    """For work that a correct program may also do, and that a rollback undoes.  strict="pedantic" refuses it."""
+    scope = current.get()
+    if (doubts := collector.get() or (None if scope is None else scope.doubts)) is None:
+        warn_once(message)
+    else:
+        doubts.add(message)
+
+
+def accept_warnings() -> None:
+    """Declare that the work of the enclosing block, joined request, step or callback is correct as it is.
+
+    What strict="pedantic" would refuse then causes neither an error nor a warning.  Inner steps and blocks need their
+    own declaration.
+    """
+    if (scope := current.get()) is not None and scope.block is not None and scope.block.is_open:
+        scope.block.doubts.is_accepted = True
+
+
+class Doubts:
+    """Of one transaction.  They are logged after the application's work, which may accept them."""
+
+    def __init__(self) -> None:
+        self.is_accepted = False
+        self._messages: dict[str, None] = {}
+        self._has_ended = False
+
+    def add(self, message: str) -> None:
+        self._messages[message] = None
+        if self._has_ended:
+            self.log()
+
+    def log(self) -> None:
+        self._has_ended = True
+        for message in () if self.is_accepted else list(self._messages):
+            warn_once(message)
+
+    def refuse(self) -> None:
+        if self._messages and not self.is_accepted:
+            raise Error("CONFLICT", f"{next(iter(self._messages))}.  {ACCEPTANCE}")
+
+    @contextlib.contextmanager
+    def collect(self) -> Iterator[None]:
+        """A context for the library's checks before and after the scope of the application's work."""
+        token = collector.set(self)
+        try:
+            yield
+        finally:
+            collector.reset(token)
+
+
+collector: contextvars.ContextVar[Doubts | None] = contextvars.ContextVar("assent_collector", default=None)
+
+
 def check_strict(value: object) -> Strict:
     """A word for a truth value may come from the environment.  As in Python, only the empty one is false."""
-    if value == "all":
-        return "all"
+    if value in LEVELS:
+        return "all" if value == "all" else "pedantic"
     if isinstance(value, str) and value.strip().lower() not in BOOLEAN_WORDS:
-        raise ValueError(f'the strict setting must be False, True or "all", not {value!r}')
+        raise ValueError(f'the strict setting must be False, True, "all" or "pedantic", not {value!r}')
     return bool(value)
 
 
@@ -131,6 +188,7 @@ class Scope:
     is_independent = False  # the same with independent=True
     is_of_handler = False  # it surrounds a guarded block, which has a strict setting of its own
     has_strict_setting = False  # a joined request is strict without it, except for what may be deliberate
+    doubts: Doubts | None = None
     exception = ""  # that has left the handler of a joined request
     has_invalid_form = False  # of Django, whose views respond to one with 200
     abandoned: Sequence[object] = ()  # the connections and sessions of a block that has failed
@@ -148,6 +206,7 @@ class Scope:
         self.tables: Tables | None = outer.tables if outer else None
         self._enclosing: Block | None = outer.block if outer else None
         self.refuses_all: bool = outer is not None and outer.refuses_all and not outer.is_of_handler
+        self.is_pedantic: bool = outer is not None and outer.is_pedantic and self.refuses_all
         self.failure = ""  # why the block cannot commit
         self.explanation = ""  # of an error that the application has got
         self._callbacks: dict[object, tuple[int, Callable[[], None]]] = {}
@@ -208,13 +267,17 @@ skipped_delivery: contextvars.ContextVar[tuple[object, int] | None] = contextvar
 class Block(Scope):
     """A context for the application's part of a transaction."""
 
+    doubts: Doubts
+
     def __init__(
         self, tx: "BaseTransaction | None", *, is_strict: Strict, is_joined: bool, watches: bool = True
     ) -> None:
         self._outer = current.get()
         super().__init__(self._outer)
         self.tx, self.is_joined, self.is_strict = tx, is_joined, bool(is_strict) or is_joined
-        self.refuses_all |= is_strict == "all"
+        self.refuses_all |= is_strict in LEVELS
+        self.is_pedantic |= is_strict == "pedantic"
+        self.doubts = self._outer.doubts if isinstance(self._outer, StepScope) else Doubts()
         self.is_checked = False  # it is too late for a suspicion
         self.effects, self.markers = (*self.effects, []), (*self.markers, [])
         self.final_checks: dict[object, Callable[[], None]] = {}  # they run at its end, in any thread
@@ -253,9 +316,11 @@ class Block(Scope):
             warn_once(CLOSED_GENERATOR)
         current.set(self._outer)  # not reset(): FastAPI leaves a synchronous dependency in another context
         self._run_callbacks()
-        for check in list(self.final_checks.values()):
-            check()
+        with self.doubts.collect():
+            for check in list(self.final_checks.values()):
+                check()
         self.is_open = False
+        self.doubts.log()
 
     async def check_servers(self) -> None:
         """Call it after the application's work."""
@@ -280,7 +345,7 @@ class Block(Scope):
         self.final_checks[message] = functools.partial(warn_or_refuse, self, message)
 
     def warn_before_commit(self, message: str) -> None:
-        """No strict setting refuses it."""
+        """A doubt that does not matter after a rollback."""
         self._warnings.append(message)
 
     def check_suspicions(self) -> None:
@@ -292,7 +357,12 @@ class Block(Scope):
         for loss in list(self._suspicions):
             warn_once(f"{loss}.  The block still commits: the strict setting makes this an error")
         for message in self._warnings:
-            warn_once(message)
+            self.doubts.add(message)
+
+    def check_doubts(self) -> None:
+        """Call it last before the commit.  After an effect that no rollback undoes, a refusal would cause a loss."""
+        if self.is_pedantic and not (self.called_service or self.outside_write):
+            self.doubts.refuse()
 
     def is_revocable(self) -> bool:
         """Whether its work has been rolled back, or still may be."""
@@ -357,10 +427,11 @@ class StepScope(Scope):
         f"itself, {REMEDY}"
     )
     runs_hooks = False  # its function has returned, and it may be compensated
+    doubts: Doubts  # which its block shares
 
     def __init__(self, outer: Scope | None, call: "Call") -> None:
         super().__init__(outer)
-        self.step = call
+        self.step, self.doubts = call, Doubts()
         if outer is not None:
             self.tx, self.is_joined = outer.tx, outer.is_joined
 

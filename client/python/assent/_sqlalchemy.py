@@ -21,7 +21,7 @@ from ._handler import current_handler
 from ._local import HAS_TRANSACTION, Local
 from ._overwrites import Overwrites
 from ._postgresql import Asyncpg
-from ._scope import check_abandoned, warn_once
+from ._scope import check_abandoned, report_doubt
 from ._sqlalchemy_hooks import create_server, identify_database
 from ._sqlalchemy_internals import (
     Connect,
@@ -272,7 +272,7 @@ class SessionLocal(ConnectionLocal):
             **self._connection.get_execution_options(),
         }
         for name in (name for name, value in (options or {}).items() if known.get(name) != value):
-            warn_once(f"a session's option {name} is ignored, because its block has begun: set it on the engine")
+            report_doubt(f"a session's option {name} is ignored, because its block has begun: set it on the engine")
         return connect(bind, options)
 
     async def begin(self, is_fenced: bool = False, prepared_id: str = "") -> None:

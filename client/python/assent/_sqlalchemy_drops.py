@@ -9,7 +9,7 @@ from sqlalchemy import event, inspect
 from sqlalchemy.orm import Mapper, Session
 
 from ._methods import name_calling_module, replace_method
-from ._scope import Block, current, warn_once
+from ._scope import Block, current, report_doubt
 
 DETACHED = (
     "a block, or the sender of a message, has changed a {} that belongs to no session, so nothing writes that change: "
@@ -25,7 +25,7 @@ last_detached: contextvars.ContextVar[weakref.ref[Any] | None] = contextvars.Con
 
 def check_detached(state: Any) -> None:
     if state is not None and state.detached and state.modified:
-        warn_once(DETACHED.format(state.class_.__name__))
+        report_doubt(DETACHED.format(state.class_.__name__))
 
 
 def check_last_detached() -> None:

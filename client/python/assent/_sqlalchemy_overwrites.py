@@ -15,7 +15,7 @@ from ._local import find_markers, find_overwrites, find_replaced, is_at_branch
 from ._methods import replace_method
 from ._overwrites import LOST, Overwrites, Reader, RowKey, is_comparable
 from ._reused_objects import check_reuse
-from ._scope import current, warn_once
+from ._scope import current, report_doubt
 from ._sqlalchemy_internals import is_row_update
 
 # The values that a database compares as exactly as Python does: the type of their columns, and of their parameters.
@@ -144,7 +144,7 @@ def check_merge(merge: Callable[..., Any], session: Session, instance: Any, *arg
         loaded = {name: state.dict[name] for name in state.unmodified & state.dict.keys()}
         loaded |= list_replaced(state.mapper, instance)
         if any(loaded.get(name, old) != old for name, old in list_replaced(state.mapper, merged).items()):
-            warn_once(LOST.format(identify_row(state.mapper, merged)[0]))
+            report_doubt(LOST.format(identify_row(state.mapper, merged)[0]))
     return merged
 
 
@@ -158,7 +158,7 @@ def check_update(mapper: Any, connection: Connection, instance: object) -> None:
         replaced.note_object(identify_row(mapper, instance), list_replaced(mapper, instance), instance_dict(instance))
     if mapper.version_id_col is not None:
         if mapper.version_id_generator and isinstance(mapper.version_id_col.type, Integer) and is_at_branch(driver):
-            warn_once(REUSED_VERSION.format(mapper.class_.__name__))
+            report_doubt(REUSED_VERSION.format(mapper.class_.__name__))
         return
     if (overwrites := find_overwrites(driver)) is None:
         return

@@ -15,7 +15,7 @@ from ._call_notes import HAS_HOOKS, admit_record
 from ._declaration import Declaration, Function
 from ._local import Local
 from ._savepoints import NoWrite
-from ._scope import Block, current, warn_once, warn_or_refuse
+from ._scope import Block, StepScope, current, report_doubt, warn_once, warn_or_refuse
 
 TRACED_CALLS = 20
 NAMES_MAX = 100  # of a step's tables that a process remembers
@@ -72,7 +72,7 @@ def decode_fields(token: int) -> list[int]:
     return [token >> FIELD_BITS * index & FIELD_MAX for index in range(FIELDS)]
 
 
-async def record_tables(declaration: Declaration, call: Call, local: Local, guard_table: str) -> None:
+async def record_tables(declaration: Declaration, scope: StepScope, local: Local, guard_table: str) -> None:
     """A step leaves the tables that it has written in the token of its guard row, for a compensation in any process.
 
     One more bit says that it has hooks.
@@ -87,7 +87,7 @@ async def record_tables(declaration: Declaration, call: Call, local: Local, guar
     token = HAS_HOOKS if local.has_hooks() else 0
     if is_telling and not local.has_hidden_write and not declaration.always_compensates:
         token |= encode_tables(tables, local.row_counts)
-    if token and admit_record((declaration, token)):
+    if token and (call := scope.step) and (scope.is_pedantic or admit_record((declaration, token))):
         sql = f"update {guard_table} set token = ? where xid = ? and branch = ?"
         await local.database.execute(sql, token, call.xid, call.branch)
 
@@ -95,7 +95,7 @@ async def record_tables(declaration: Declaration, call: Call, local: Local, guar
 def check_missed_rows(declaration: Declaration, op: str, local: Local) -> None:
     """After a step or callback.  One that has left no write at all has been reported already."""
     for table in local.missed.list_tables() if local.written_tables else ():
-        warn_once(
+        report_doubt(
             f"the {op} of the step {declaration.name} has matched no row of {table} in an update, but counts as done: "
             "check the number of rows, and let an error pass.  List the user or tenant of a callback as context"
         )
@@ -109,7 +109,7 @@ def compare_rows(declaration: Declaration, fields: list[int], local: Local) -> N
         updates_more = verb == "update" and max(counts, default=0) > written
         deletes_more = verb == "delete" and sum(counts) > inserted and (table, "insert") not in local.row_counts
         if written and (updates_more or deletes_more):
-            warn_once(
+            report_doubt(
                 f"the compensation of {declaration.name} {verb}s more rows of {table} than the step has "
                 f"{'inserted' if deletes_more else 'written'}, so it may undo the work of another transaction: "
                 "let the step return the keys of its own rows, and whether it has created them, as its `result`"
@@ -132,7 +132,7 @@ def compare_tables(declaration: Declaration, token: int, local: Local) -> None:
         if declaration.keeps_result and of_step:  # the result may name other rows, but hardly those of a cascade
             is_suspect = (table, "delete") in local.row_counts and not is_disjoint
         if is_suspect and hash_table(table) not in of_step:
-            warn_once(
+            report_doubt(
                 f"the compensation of {declaration.name} changes {table}, which the step did not write: if the step "
                 "has declined, found its work done or delegated it, raise an exception or say so in its `result`.  "
                 "A cascade may delete the rows of other transactions"
@@ -143,10 +143,22 @@ def compare_tables(declaration: Declaration, token: int, local: Local) -> None:
     for checksum, is_changed in of_step.items():
         if is_changed and checksum not in checksums:
             table = names.get(checksum, f"a table other than {' and '.join(sorted(tables))}")
-            warn_once(
+            report_doubt(
                 f"the compensation of {declaration.name} leaves {table}, whose rows the step has changed: undo that "
                 "too, with the same signal receivers, or make a change that is meant to stay in assent.outside()"
             )
+
+
+def compare_callback(declaration: Declaration, op: str, work: Work, records: Mapping[str, str]) -> None:
+    """Before the commit of a callback whose step has committed, and has left `records` of its values."""
+    local = work.local
+    check_missed_rows(declaration, op, local)
+    if op == "cancel":
+        compare_tables(declaration, work.token, local)
+    if local.replaced is not None and not local.has_hidden_write:
+        local.replaced.check_callback(declaration.name, records)
+        if op == "cancel":
+            local.replaced.check_compensation(declaration.name, records)
 
 
 def note_commit(branch: str, records: dict[str, str]) -> None:
@@ -223,8 +235,8 @@ def report_no_write(declaration: Declaration, work: Work, block: Block, cause: N
             "tenant as context",
         )
     elif work.local.has_statements and block.step is not None and block.step.op == "confirm":
-        warn_once(f"{function.name} has used the database and changed no row, but counts as done: to fail, raise")
+        report_doubt(f"{function.name} has used the database and changed no row, but counts as done: to fail, raise")
     elif (result := work.undone_result) and not (declaration.always_compensates or block.has_declared_work):
         lacks_keys = isinstance(result, list) and all(one is None for one in result)
         if work.local.written_tables or lacks_keys:  # or the result may say that the step has only left a record
-            warn_once(NOT_UNDONE.format(function.name))
+            report_doubt(NOT_UNDONE.format(function.name))

@@ -38,6 +38,7 @@ from ._replaced_values import ReplacedValues
 from ._rows import Rows, create_identity, lock_confirms, read_identity
 from ._savepoints import check_losses, record_call
 from ._scope import (
+    LEVELS,
     Block,
     Spawned,
     StepScope,
@@ -46,6 +47,7 @@ from ._scope import (
     enter_scope,
     get_transaction,
     log,
+    report_doubt,
     warn_once,
 )
 from ._single_use import make_context
@@ -54,7 +56,7 @@ from ._step_audit import (
     check_missed_rows,
     check_missing_row,
     committed_branches,
-    compare_tables,
+    compare_callback,
     note_commit,
     record_tables,
     report_no_write,
@@ -95,6 +97,7 @@ ENDED_EARLY = (
 )
 HAS_WRITTEN = "hasWritten"  # beside a step's result
 REPLACED = "replaced"  # the same
+RECORDS_ONLY = "recordsOnly"  # in the payload: the result has nothing else, and may be absent
 RESULT_BYTES_MAX = 60_000  # that leave space for those
 STALE_ATTEMPTS = 3
 BODY_BYTES_MAX = 8 << 20
@@ -172,7 +175,7 @@ class Execution:
             "cancel_url": url,
             "confirm_url": url if "confirm" in declaration.callbacks else None,
             "payload": self._payload,
-            "keep_result": declaration.keeps_result or None,
+            "keep_result": declaration.keeps_result or self._payload.get(RECORDS_ONLY),
             "signing_key": derive_key(keys[0], declaration.name, branch),
             "timeout_ms": declaration.timeout_ms,
         }
@@ -236,7 +239,7 @@ class Steps:
         self._declarations: dict[str, Declaration] = {}  # by their present and former names
         self._settings: tuple[str, list[bytes]] | None = None
         self._is_serving = False
-        self._refuses_all = False  # in callbacks, by the setting of the middleware
+        self._strict: Strict = False  # of the middleware, which applies to callbacks
         all_steps.add(self)
 
     def saga_step(
@@ -351,7 +354,7 @@ class Steps:
         self._read_settings()
         for declaration in self._declarations.values():
             declaration.check_types()
-        self._is_serving, self._refuses_all = True, strict == "all"
+        self._is_serving, self._strict = True, strict
         return self._key if key is None else key
 
     def _store_context(self, declaration: Declaration) -> dict[str, Any]:
@@ -438,6 +441,8 @@ class Steps:
             if local.has_framework:
                 local.watch_overwrites(overwrites := Overwrites(await list_views(local), checks_sql=True))
                 overwrites.loaded_earlier = tx._loaded
+                if step_scope.is_pedantic and not declaration.keeps_result:  # or another instance would accept more
+                    execution._payload[RECORDS_ONLY] = True
             execution._payload["identity"] = identity
             execution._payload |= await local.read_schemas()
             step_scope.step = await tx._register_step(execution)
@@ -447,8 +452,10 @@ class Steps:
 
         async def keep_result() -> None:
             if change := execution.explain_change():  # by the flush, whose generated values a callback may not need
-                warn_once(change)
-            await record_tables(declaration, step_scope.step or UNREGISTERED, work.local, self._table)
+                report_doubt(change)
+            if declaration.expects_change():
+                check_missed_rows(declaration, "function", work.local)
+            await record_tables(declaration, step_scope, work.local, self._table)
             if work.local.replaced and not work.local.has_hidden_write:
                 records.update(work.local.replaced.list_records())
             if declaration.keeps_result:
@@ -457,19 +464,22 @@ class Steps:
                     execution.kept[HAS_WRITTEN] = True
                 if records and len(json.dumps(execution.kept)) < RESULT_BYTES_MAX:
                     execution.kept[REPLACED] = records
+            elif records and RECORDS_ONLY in execution._payload:
+                execution.kept = {REPLACED: records}
             await watches.aclose()  # after the flush
             await tx._finish_step(execution)
             step_scope.runs_hooks = True
 
-        token, records = object(), dict[str, str]()
+        token, records, step_scope = object(), dict[str, str](), StepScope(scope, UNREGISTERED)
         tx._expect_vote(token, f"the step {declaration.name} is still running")
         try:
             await record_call(scope, "step", f"the step {declaration.name}")
-            execution = Execution(self, declaration, bind_arguments(declaration, args, options))
+            with step_scope.doubts.collect():
+                execution = Execution(self, declaration, bind_arguments(declaration, args, options))
             await tx._start_step(execution)
             async with open_handle(declaration.database) as handle, contextlib.AsyncExitStack() as watches:
                 execution._payload["database"] = name_database(declaration.database, handle)
-                with enter_scope(step_scope := StepScope(scope, UNREGISTERED)):
+                with enter_scope(step_scope):
                     async with self._guard(
                         declaration, handle, UNREGISTERED, tx._deadline, register, keep_result
                     ) as work:
@@ -485,8 +495,6 @@ class Steps:
             if work.verdict != "RUN":
                 raise Error("TXN_DECIDED", f"the step {declaration.name} was cancelled before it could run")
             note_commit((step_scope.step or UNREGISTERED).branch, records)
-            if declaration.expects_change():
-                check_missed_rows(declaration, "function", work.local)
             for database in scope.step_databases:
                 if (enclosing := enlisted.get(id(database.connection))) is not None:
                     for table, is_changed in (work.local.written_tables or {}).items():
@@ -501,6 +509,7 @@ class Steps:
             tx._fail(failure)
             raise
         finally:
+            step_scope.doubts.log()
             tx._accept_vote(token)
 
     @contextlib.asynccontextmanager
@@ -520,10 +529,11 @@ class Steps:
                 f"the step {declaration.name} needs a transaction: call it in client.transaction(), or in a request "
                 "that an intercepted client has sent in one",
             )
-        execution = Execution(self, declaration, bind_arguments(declaration, args, options))
-        call = Call(xid="", branch=BaseTransaction._draw_step_branch(), op="try")
+        step_scope = StepScope(scope, Call(xid="", branch=BaseTransaction._draw_step_branch(), op="try"))
+        with step_scope.doubts.collect():
+            execution = Execution(self, declaration, bind_arguments(declaration, args, options))
         record_commit = check_inner_block(name := f"the database of the step {declaration.name}")
-        with enter_scope(StepScope(scope, call)):
+        with enter_scope(step_scope):
             async with open_handle(declaration.database) as handle, contextlib.AsyncExitStack() as stack:
                 work = await open_work(declaration, handle)
                 await stack.enter_async_context(run_transaction(local := work.local))
@@ -540,6 +550,7 @@ class Steps:
                 if block.failure:
                     raise Error("CONFLICT", block.failure)
                 check_losses(block)
+                block.check_doubts()
                 if not await local.verify_open():
                     warn_once(ENDED_EARLY.format(declaration.name))
         record_commit()
@@ -559,30 +570,37 @@ class Steps:
             body = json.loads(call.body)
             payload, kept = (body["payload"], body["result"]) if "resultKind" in body else (body, None)
             stored, context = dict(payload["arguments"]), dict(payload.get("context", {}))
-            stored |= {RESULT: kept["value"]} if kept is not None else {}
+            stored |= {RESULT: kept["value"]} if kept is not None and RECORDS_ONLY not in payload else {}
             names = {*payload.get(_values.NAMES, ()), *(kept or {}).get(_values.NAMES, ())}
         except (ValueError, LookupError, TypeError) as error:
             raise Error("INVALID", f"the payload is not that of a call of the step {declaration.name}") from error
-        if payload.get("confirms") is ("confirm" not in declaration.callbacks):
-            warn_once(OTHER_KIND.format(declaration.name))
         locale = restore_locale(declaration.database, payload)
-        scope = StepScope(None, call)
-        scope.refuses_all, overwrites = self._refuses_all, RepeatableOverwrites(call.xid, call.branch)
+        scope, overwrites = StepScope(None, call), RepeatableOverwrites(call.xid, call.branch)
+        scope.refuses_all, scope.is_pedantic = self._strict in LEVELS, self._strict == "pedantic"
+        if payload.get("confirms") is ("confirm" not in declaration.callbacks):
+            scope.doubts.add(OTHER_KIND.format(declaration.name))
+
+        async def check_work() -> None:
+            await overwrites.check()
+            if work.verdict == "RUN":
+                records = (kept or {}).get(REPLACED) or committed_branches.get(call.branch, {})
+                compare_callback(declaration, call.op, work, records)
+
         with self._restore_context(context), locale, restore_rounding(payload), enter_scope(scope):
             async with (
                 open_handle(declaration.database, payload) as handle,
-                self._guard(declaration, handle, call, deadline, None, overwrites.check, overwrites) as work,
+                self._guard(declaration, handle, call, deadline, None, check_work, overwrites) as work,
             ):
                 theirs = {name: payload[name] for name in ("schema", "translatedSchemas") if name in payload}
                 lost = dict(theirs.items() - (await work.local.read_schemas()).items()) if theirs else {}
                 if work.verdict == "EMPTY" or (work.verdict == "RUN" and "translatedSchemas" in lost):
                     await self._check_database(payload, name_database(declaration.database, handle), work.local)
-                if work.verdict == "RUN" and body.get("resultKind", "JSON") != "JSON":
+                if work.verdict == "RUN" and body.get("resultKind", "JSON") != "JSON" and RECORDS_ONLY not in payload:
                     raise Error("BUSY", "the step has committed, but this call does not have its result yet")
                 if work.verdict == "RUN" and call.op == "confirm":
                     await lock_confirms(work.local.database, self._table, call.xid)
                 if lost:
-                    warn_once(OTHER_SCHEMA.format(declaration.name))
+                    report_doubt(OTHER_SCHEMA.format(declaration.name))
                 if declaration.runs_callback(work.verdict):
                     work.local.replaced = self._watch_values(call)
                     await overwrites.lock_rows(work.local)
@@ -594,15 +612,6 @@ class Steps:
                         work.undone_result = kept["value"] if kept and kept.get(HAS_WRITTEN) else None
         if work.verdict == "EMPTY":
             check_missing_row(declaration, call)
-        if work.verdict == "RUN":
-            check_missed_rows(declaration, call.op, work.local)
-        if work.verdict == "RUN" and call.op == "cancel":
-            compare_tables(declaration, work.token, work.local)
-        if work.verdict == "RUN" and work.local.replaced is not None and not work.local.has_hidden_write:
-            records = (kept or {}).get(REPLACED) or committed_branches.get(call.branch, {})
-            work.local.replaced.check_callback(declaration.name, records)
-            if call.op == "cancel":
-                work.local.replaced.check_compensation(declaration.name, records)
         if work.verdict in REFUSALS:
             raise Refused(f"{work.verdict}: {REFUSALS[work.verdict]}")
 

@@ -360,16 +360,18 @@ class BaseTransaction:
             if self._mode == "AT":
                 await local.check_at()
                 if local.usage is not None and local.usage.has_notified:
-                    warn_once(NOTIFIED)
+                    self._scope.doubts.add(NOTIFIED)
             else:
                 await self._check_tables(resource, local, is_nested)
         check_losses(self._scope)
-        for _, _, local in self._members:
-            if local.missed and self._has_work():
-                local.report_missed_rows()
-        if self._mode == "AT":
-            self._commit_order.check_early_commit()
-        self._committers = [self._members[index] for index in self._commit_order.arrange(is_nested)]
+        with self._scope.doubts.collect():
+            for _, _, local in self._members:
+                if local.missed and self._has_work():
+                    local.report_missed_rows()
+            if self._mode == "AT":
+                self._commit_order.check_early_commit()
+            self._committers = [self._members[index] for index in self._commit_order.arrange(is_nested)]
+        self._scope.check_doubts()
         for branch, resource, local in self._committers if self._mode == "AT" else self._members:
             if self._mode == "AT":
                 await local.check_at()  # again, if another task has used the connection meanwhile

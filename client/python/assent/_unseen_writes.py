@@ -21,7 +21,7 @@ from ._commit_order import LOCK, Locks
 from ._database import KEEPS_SNAPSHOT, Database
 from ._foreign import query, read_error_code
 from ._savepoints import FAILED_TRANSACTION, find_scope
-from ._scope import Block, Scope, current, enter_scope, warn_once, warn_or_refuse
+from ._scope import Block, Scope, current, enter_scope, report_doubt, warn_or_refuse
 from ._sql_text import (
     INCREMENT,
     LOCKED_TABLE,
@@ -291,7 +291,7 @@ async def check_deferred_triggers(local: "Local") -> None:
         return
     written = sorted({table for table, is_written in rows if is_written})
     for table in written:
-        warn_once(DEFERRED.format(table))
+        report_doubt(DEFERRED.format(table))
     if written or not rows:
         trigger_checks[name] = time.monotonic() + CATALOG_SECONDS
 
@@ -463,7 +463,7 @@ class TableUsage:
         if self._is_postgresql:
             self._outdated[ANY] = EARLY_SNAPSHOT.format(self.names[0], "lock()")
         elif self._has_snapshot and self._reads and self._tables.policy != "allow":
-            warn_once(EARLY_READ.format(self.names[0]))
+            report_doubt(EARLY_READ.format(self.names[0]))
 
     async def check_snapshot(self, database: Database, sql: str) -> None:
         """Before a statement.  Above READ COMMITTED, PostgreSQL takes the snapshot for a statement of the join."""
@@ -484,7 +484,7 @@ class TableUsage:
         if found := self._outdated.keys() & names:
             warning, self._outdated, self._has_inner_end = self._outdated[max(found)], {}, False
             if not self._is_postgresql or await database.execute(KEEPS_SNAPSHOT, "read %"):
-                warn_once(warning + DECLARATION)
+                report_doubt(warning + DECLARATION)
 
     def note_commit(self, written: set[str]) -> None:
         for table in written if self._is_postgresql else ():
@@ -596,7 +596,7 @@ class TableUsage:
             tables._locked.add((database, row[0] if (row := read_locked_row(text)) else ANY))
         elif text.startswith(("update", "delete")) and (database, ANY) not in tables._locked:
             for _, table in {(database, one) for one in written} & tables._released - tables._locked:
-                warn_once(RELEASED.format(table) + DECLARATION)
+                report_doubt(RELEASED.format(table) + DECLARATION)
 
     def _record_race(self, table: str, warning: str, is_contended: bool = False) -> bool:
         """Return whether another transaction was changing the table when this request read it."""
@@ -615,11 +615,11 @@ class TableUsage:
                 self._checks.setdefault(word, other is not None and other in other.open_blocks)
         elif (found := INSERT.match(text)) and (table := found[1]) in self._checks:
             if self._record_race(table, CHECKED_INSERT, self._checks[table]):
-                warn_once(CHECKED_INSERT.format(name_site(), table, resource) + DECLARATION)
+                report_doubt(CHECKED_INSERT.format(name_site(), table, resource) + DECLARATION)
         elif (found := WRITE.match(text)) and (table := found[1]) in self._checks:
             is_debit = self._is_checked_debit(text)
             if is_debit and self._record_race(table, CHECKED_DEBIT):
-                warn_once(CHECKED_DEBIT.format(name_site(), table, resource) + DECLARATION)
+                report_doubt(CHECKED_DEBIT.format(name_site(), table, resource) + DECLARATION)
 
     def _is_checked_debit(self, text: str) -> bool:
         """Whether the statement subtracts from a column that was read, and has no condition on it.
@@ -655,7 +655,7 @@ class TableUsage:
         elif self.names[-1].startswith("mysql:") and list_databases(text) - {self.names[-1].lower().partition(":")[2]}:
             self._report_unknown_tables()  # the views of another database are not looked up
         if "pg_try_advisory" in text and has_writes(unseen, resource):
-            warn_once(TRIED_LOCK + DECLARATION)
+            report_doubt(TRIED_LOCK + DECLARATION)
         is_snapshot_read = self._has_snapshot and text.startswith(("select", "with")) and not LOCKING_READ.search(text)
         for table, was_read in self._stale.copy().items():
             if (is_snapshot_read and table in words) or (was_read and table == overwritten):
@@ -664,4 +664,4 @@ class TableUsage:
                 (is_snapshot_read and view in words) or (table == overwritten and self._has_read(view))
                 for view in self._list_views_of({table})
             ):
-                warn_once(STALE.format(table, resource) + DECLARATION)
+                report_doubt(STALE.format(table, resource) + DECLARATION)

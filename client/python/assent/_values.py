@@ -13,7 +13,7 @@ import zoneinfo
 from decimal import Decimal
 from typing import Any
 
-from ._scope import warn_once
+from ._scope import report_doubt
 
 PLAIN = (type(None), bool, int, float, str)
 TIMES = (datetime.datetime, datetime.date, datetime.time)
@@ -66,7 +66,7 @@ def check_attributes(given: Any, loaded: Any, fields: list[str]) -> None:
         with contextlib.suppress(Exception):  # the type may have no usable equality
             if name in theirs and ours[name] == theirs[name]:
                 continue
-        warn_once(f"{type(given).__name__}.{name} is not a field, so a step's callback does not get its value")
+        report_doubt(f"{type(given).__name__}.{name} is not a field, so a step's callback does not get its value")
 
 
 def name_zone(value: object) -> str | None:
@@ -162,9 +162,9 @@ def check_restored(stored: Any, loaded: Any) -> None:
     with contextlib.suppress(Mismatch):
         if any(isinstance(part, set | frozenset) for _, part in walk_parts(loaded)):
             if is_reordered(stored, dump(loaded)):  # each process hashes strings differently
-                warn_once("a callback gets a set in another order than its step had: pass a list")
+                report_doubt("a callback gets a set in another order than its step had: pass a list")
         elif field := find_changed_field(stored, dump(loaded)):
-            warn_once(
+            report_doubt(
                 f"a {type(loaded).__name__} has computed its field {field} anew, so a callback gets another value than "
                 "its step had: compute it before creating the object"
             )
@@ -195,7 +195,7 @@ def check_renamed(data: Any, value: Any) -> None:
         if name not in model.model_fields_set and not field.exclude
     ]
     if defaulted and count_keys(data) > count_keys(value.model_dump(mode="json", round_trip=True, exclude_unset=True)):
-        warn_once(
+        report_doubt(
             f"a step's callback gets the default of {defaulted[0]}, and not every value that the step stored: accept "
             "the former name of a renamed field with AliasChoices"
         )
@@ -325,14 +325,16 @@ def is_same(given: Any, loaded: Any) -> bool:
     if type(given) is int and type(loaded) in (Decimal, float):  # as for the default 0 of a model's field
         return bool(given == loaded)
     if type(loaded) in (str, list, tuple) and isinstance(given, type(loaded)) and type(given).__eq__ not in EQUALITIES:
-        warn_once(f"a step's callback gets a {type(given).__name__} as a plain {type(loaded).__name__}, without its ==")
+        report_doubt(
+            f"a step's callback gets a {type(given).__name__} as a plain {type(loaded).__name__}, without its =="
+        )
     if isinstance(given, str) and type(loaded) is str and not isinstance(given, enum.Enum):
         if type(given) is not str and not str(given) == format(given) == loaded:
-            warn_once(f"a step's callback gets a {type(given).__name__} as a plain str, without its own text")
+            report_doubt(f"a step's callback gets a {type(given).__name__} as a plain str, without its own text")
         return given == loaded
     if isinstance(given, collections.abc.Mapping) and isinstance(loaded, dict):
         if type(given).__getitem__ not in PLAIN_LOOKUPS or hasattr(given, "__missing__"):
-            warn_once(f"a step's callback gets a {type(given).__name__} as a plain dict, without its own lookups")
+            report_doubt(f"a step's callback gets a {type(given).__name__} as a plain dict, without its own lookups")
         return given.keys() == loaded.keys() and all(is_same(given[key], loaded[key]) for key in given)
     if isinstance(given, list | tuple) and isinstance(loaded, list | tuple):
         is_same_kind = type(given) is type(loaded) or not hasattr(given, "_fields")
@@ -349,9 +351,9 @@ def is_same(given: Any, loaded: Any) -> bool:
             has_same_state and given.model_fields_set == loaded.model_fields_set and is_same(dict(given), dict(loaded))
         )
     if isinstance(given, datetime.datetime) and loses_rules(zone := given.tzinfo):
-        warn_once(f"a step's callback gets a time with only the offset of its {type(zone).__name__}: use ZoneInfo")
+        report_doubt(f"a step's callback gets a time with only the offset of its {type(zone).__name__}: use ZoneInfo")
     if name_zone(given) == FOLD and given == loaded and not loaded.fold:
-        warn_once("a step's callback gets a time of a model without its `fold`, so an hour early: use times in UTC")
+        report_doubt("a step's callback gets a time of a model without its `fold`, so an hour early: use times in UTC")
         return True
     return bool(given == loaded) and name_zone(given) == name_zone(loaded)
 

@@ -31,7 +31,7 @@ from ._handler_scope import HandlerScope, get_handler_scope, watch_asgi_call, wa
 from ._hook_threads import watch_shutdown
 from ._joined import JoinedRequest, Stack, record_exception
 from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths, read_keys
-from ._scope import Scope, Strict, Surroundings, background, check_strict, current, enter_scope, install_hooks
+from ._scope import LEVELS, Scope, Strict, Surroundings, background, check_strict, current, enter_scope, install_hooks
 from ._step_databases import DjangoAlias
 from ._steps import PATH, Steps
 from ._unseen_writes import Policy, check_policy
@@ -104,7 +104,7 @@ def _watch_surroundings(request: HttpRequest) -> Iterator[None]:
         with watch_wsgi_call(request.META):  # Django's test client bypasses the handlers of WSGI and ASGI
             yield
         return
-    refuses_all = getattr(settings, "ASSENT_STRICT", False) == "all"
+    refuses_all = getattr(settings, "ASSENT_STRICT", False) in LEVELS
     with contextlib.closing(Surroundings(refuses_all)) as scope, enter_scope(scope):
         yield
 
@@ -270,7 +270,7 @@ class JoinMiddleware:
     The setting ASSENT_DATABASES maps the names of registered databases to aliases.  ASSENT_CLIENT and
     ASSENT_PROPAGATION_KEY are optional, and replace the environment variables.  ASSENT_REQUIRED lists the paths that
     refuse a request without a transaction.  ASSENT_STRICT refuses a write by a thread that lacks the request's context.
-    With "all", it also refuses the work that otherwise causes a warning.
+    With "all" or "pedantic", it also refuses work that otherwise causes a warning.
     ASSENT_STEPS lists the modules that declare steps, whose callbacks it serves at ASSENT_SERVICE_URL.
     ASSENT_UNSEEN_WRITES is "warn", "refuse" or "allow", for work that may miss a write.
     """

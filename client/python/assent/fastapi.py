@@ -22,7 +22,7 @@ from ._handler import FinalResponse, Handler, current_handler, wrap_view
 from ._handler_scope import get_handler_scope
 from ._methods import replace_method
 from ._propagation import REFUSAL_HEADER
-from ._scope import current
+from ._scope import LEVELS, current
 
 __all__ = ["Incoming", "JoinMiddleware"]
 
@@ -54,7 +54,7 @@ async def _check_response(call: Callable[..., Any], app: Any, scope: Scope, rece
     serve = functools.partial(call, app)
     if scope["type"] == "http" and current.get() is None:
         options = (one.kwargs for one in app.user_middleware if one.cls is JoinMiddleware)
-        serve = functools.partial(serve_alone, serve, refuses_all=any(one.get("strict") == "all" for one in options))
+        serve = functools.partial(serve_alone, serve, refuses_all=any(one.get("strict") in LEVELS for one in options))
     await serve(scope, receive, send_checked if is_outermost else send)
 
 

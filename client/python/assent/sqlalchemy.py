@@ -11,7 +11,7 @@ from sqlalchemy.orm import Session, SessionTransaction, make_transient
 from . import AsyncTransaction, Transaction
 from ._errors import OutcomeUnknown, add_note, wrap_hook_errors
 from ._savepoints import has_changes
-from ._scope import REMEDY, Block, log, warn_once
+from ._scope import REMEDY, Block, log, report_doubt, warn_once
 from ._single_use import note_use
 from ._sqlalchemy_internals import (
     JOINED,
@@ -87,7 +87,7 @@ def _replace_engines(session: Session, connections: Iterable[Any]) -> None:
         found = joined.get(bind := get_bind(*args, **options), bind)
         with contextlib.suppress(exc.UnboundExecutionError, TypeError):  # it may have parameters of its own
             if found in joined.values() and Session.get_bind(session, *args, **options).engine is not found.engine:
-                warn_once(OVERRULED)
+                report_doubt(OVERRULED)
         return found
 
     if type(session).get_bind is not Session.get_bind:
