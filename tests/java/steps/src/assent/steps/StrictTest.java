@@ -512,7 +512,7 @@ class StrictTest {
 
     @Test
     void anUnknownValueIsRefused() {
-        assertRefused("false, true or all", () -> start("everything").close());
+        assertRefused("false, true, all or pedantic", () -> start("everything").close());
         assertRefused("locks is in both", () -> new Service(POSTGRESQL, new int[] {Service.findFreePort()},
                 "assent.intended=locks", "assent.refused=caches,locks").close());
     }

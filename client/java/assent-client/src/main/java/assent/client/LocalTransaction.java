@@ -84,7 +84,7 @@ final class LocalTransaction {
 
     /** Whether {@code assent.strict} is set, as a system property or in a Spring application. */
     static boolean isStrict() {
-        return Boolean.getBoolean("assent.strict") || "all".equalsIgnoreCase(System.getProperty("assent.strict"))
+        return System.getProperty("assent.strict", "").matches("(?i)true|all|pedantic")
                 || HAS_SPRING && GuardContext.isStrict();
     }
 

@@ -269,6 +269,15 @@ public final class AssentJta
         unseenWrites.warn(kind, DoubtPolicy.Refusal.IF_LISTED, reason);
     }
 
+    /** Not part of the API. The check may throw to roll back right before the decision. Returns false without a transaction. */
+    public boolean addLastCheck(Runnable check) {
+        GlobalTransaction transaction = currentTransaction();
+        if (transaction != null && transaction.lastCheck == null) {
+            transaction.lastCheck = check;
+        }
+        return transaction != null;
+    }
+
     /** Not part of the API; the starter calls it. */
     public DoubtPolicy doubtPolicy() {
         return unseenWrites.doubts;

@@ -512,7 +512,7 @@ public final class AssentPropagation {
                 if (!safe) {
                     jta.reportListedDoubt(DoubtfulWork.FAILED_REQUESTS, reason);
                 } else if (hasWork()) {
-                    jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, reason);
+                    jta.doubtPolicy().doubtCommit(DoubtfulWork.FAILED_REQUESTS, reason);
                 }
             } else if (required && !safe && !transaction.hasCalledOthers && transaction.completion.branches().stream()
                     .noneMatch(branch -> branch.lease == null || branch.lease.tables().mayHaveChangedRows())) {
@@ -525,7 +525,7 @@ public final class AssentPropagation {
         /** Not part of the API. The response reports success, although the request has reached no handler. */
         public void reportInterception() {
             if (!safe) {
-                jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, "a filter or interceptor reports success for "
+                jta.doubtPolicy().doubtCommit(DoubtfulWork.FAILED_REQUESTS, "a filter or interceptor reports success for "
                         + "a joined request, so its caller commits alone. A cached response may be that of work which has been "
                         + "rolled back: let requests with Assent-Transaction pass caches and duplicate filters");
             }
@@ -553,7 +553,7 @@ public final class AssentPropagation {
         /** Not part of the API. The request has followed a redirect, and reports success without any work. */
         public void reportIdleRedirect() {
             if (!safe) {
-                jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, transaction.describeRequest() + " reports "
+                jta.doubtPolicy().doubtCommit(DoubtfulWork.FAILED_REQUESTS, transaction.describeRequest() + " reports "
                         + "success without a write, after a redirect, so its caller commits alone. Instead of redirecting to a "
                         + "login or error page, respond with an error status");
             }

@@ -77,7 +77,7 @@ final class AtCheck {
         } else if (isAt && work.writes != writesAtBegin) {
             jta.reportListedDoubt(DoubtfulWork.SEPARATE_WRITES, REASON);
         } else if (isAt && work.others != othersAtBegin) {
-            jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, OTHER_WORK);
+            jta.doubtPolicy().doubtCommit(DoubtfulWork.SEPARATE_WRITES, OTHER_WORK);
         }
     }
 }

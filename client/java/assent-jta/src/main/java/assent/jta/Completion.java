@@ -189,7 +189,7 @@ final class Completion {
     /**
      * Throws the errors of a one-phase {@code XAResource.commit}.
      *
-     * @param stopTimer called just before the decision; returns false if the timeout came first
+     * @param stopTimer called just before the decision; returns false if the timeout came first, and throws to refuse
      */
     void commit(BooleanSupplier stopTimer) throws XAException {
         List<Branch> writers = new ArrayList<>();

@@ -70,8 +70,10 @@ final class GlobalTransaction implements Transaction {
     Supplier<String> route;
     /** Whether that request has used a cache that knows nothing of transactions. */
     boolean usesCache;
-    /** They only warn. */
+    /** They do not throw. */
     final List<Runnable> commitChecks = new ArrayList<>();
+    /** Refuses doubtful work, or is null. */
+    volatile Runnable lastCheck;
     /** By session, what repeats a flush that has run within the commit. */
     final Map<Object, Runnable> flushes = new LinkedHashMap<>();
     /** The resources at which a step has run since its own last statement that may have generated an id. */
@@ -447,6 +449,14 @@ final class GlobalTransaction implements Transaction {
         return rolledBack;
     }
 
+    /** After a write that no rollback undoes, a refusal would cause the loss that it is meant to prevent. */
+    private boolean approveDecision() {
+        if (lastCheck != null && completion.children().outsideWrite() == null && plainRequests.isEmpty()) {
+            lastCheck.run();
+        }
+        return stopTimer();
+    }
+
     private void recordEnd(Outcome outcome) {
         stopTimer();
         reportRequests(outcome);
@@ -472,7 +482,7 @@ final class GlobalTransaction implements Transaction {
                     throw completion.rollBack(expired ? new TimeoutException("the transaction has timed out") : null);
                 }
                 commitChecks.forEach(Runnable::run);
-                completion.commit(GlobalTransaction.this::stopTimer);
+                completion.commit(GlobalTransaction.this::approveDecision);
                 voted = completion.isNested();
                 outcome = voted ? Outcome.VOTED : Outcome.COMMITTED;
             } catch (XAException e) {

@@ -220,7 +220,7 @@ final class Pool {
             } catch (SQLException e) {
                 noteStatement(sql, null, e);
                 if (session.isMysql() && BulkInserts.mayHaveUndoneWrites(session.driver, e)) {
-                    jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, BulkInserts.WARNING);
+                    jta.doubtPolicy().doubtCommit(DoubtfulWork.CAUGHT_ERRORS, BulkInserts.WARNING);
                 }
                 if (Fence.hasCaused(e)) { // further statements would begin a transaction without a fence
                     SQLException refusal = fail(new SQLException(Session.ONLY_MANAGER + ": remove COMMIT from the script. The "
@@ -329,7 +329,7 @@ final class Pool {
             schemaHandle = session.isInitialSchema(name) ? null : handle;
             if (schemaHandle != null && !hadSchema && tables.countStatements() > 0
                     && Jdbc.isCalledBy(PROVIDER_FRAMES, frame -> frame.getClassName().startsWith("org.hibernate."))) {
-                jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, "a statement at " + resource.name()
+                jta.doubtPolicy().doubtCommit(DoubtfulWork.SCHEMAS, "a statement at " + resource.name()
                         + " has run before Hibernate chose its tenant's schema, which under JTA happens only at Hibernate's "
                         + "first use. If it is meant for the tenant, give it a data source that chooses the schema");
             }
@@ -360,7 +360,7 @@ final class Pool {
         }
 
         void reportClosedTransaction() {
-            jta.doubtPolicy().warn(DoubtfulWork.CLOSED_SESSIONS, "a connection to " + resource.name()
+            jta.doubtPolicy().doubtCommit(DoubtfulWork.CLOSED_SESSIONS, "a connection to " + resource.name()
                     + " is closed after setAutoCommit(false) and a write. Within a JTA transaction or a joined request, that "
                     + "does not roll back. To discard the write, use a savepoint; otherwise remove setAutoCommit()");
         }
@@ -401,7 +401,7 @@ final class Pool {
             if (crossing == Savepoints.Crossing.NONE) {
                 return;
             } else if (crossing == Savepoints.Crossing.WRITE) {
-                jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, "a rollback to a savepoint at "
+                jta.doubtPolicy().doubtCommit(DoubtfulWork.CAUGHT_ERRORS, "a rollback to a savepoint at "
                         + resource.name() + " cannot undo the write to another database that followed that savepoint. Set a "
                         + "savepoint in each database, and roll back to both");
                 return;

@@ -85,7 +85,7 @@ final class StepChecks {
     void noteStatement(String sql, SQLException error) {
         if (transaction.stepResources.contains(resource) && sql != null && OwnSql.find() == null) {
             if (LAST_ID.matcher(sql).find()) {
-                jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, "a statement at " + resource.name() + " asks for the "
+                jta.doubtPolicy().doubtCommit(DoubtfulWork.SCHEMAS, "a statement at " + resource.name() + " asks for the "
                         + "last generated id after a step, which has its own connection. Let the step return its id");
             }
             if (DRAWS_ID.matcher(sql).find()) {
@@ -98,7 +98,7 @@ final class StepChecks {
         }
         hasSetting = hasSetting || sql != null && OwnSql.find() == null && SETTING.matcher(sql).lookingAt();
         if (session.isMysql() && error == null && sql != null && SETS_ISOLATION.matcher(sql).lookingAt()) {
-            jta.doubtPolicy().warn(DoubtfulWork.LOCKS, "a statement sets the isolation level at " + resource.name()
+            jta.doubtPolicy().doubtCommit(DoubtfulWork.LOCKS, "a statement sets the isolation level at " + resource.name()
                     + ", but the transaction has begun and keeps its level. Use the isolation of @Transactional");
         }
         if (error != null && OwnSql.find() == null) {
@@ -130,7 +130,7 @@ final class StepChecks {
         boolean isReleased = transaction.releasedLocks.contains(table)
                 || step != null && step.listSuspended().stream().anyMatch(caller -> caller.releasedLocks.contains(table));
         if (isReleased && target.group(1) == null && !tables.mayHaveLocked(table.name)) {
-            jta.doubtPolicy().warn(DoubtfulWork.LOCKS, "a step locks rows of " + table.name + " at "
+            jta.doubtPolicy().doubtCommit(DoubtfulWork.LOCKS, "a step locks rows of " + table.name + " at "
                     + resource.name() + ", which its caller or a later step then changes without a lock. A step's locks end "
                     + "when it returns, so concurrent transactions pass its check too. Lock, check and write in one step");
         }
@@ -194,7 +194,7 @@ final class StepChecks {
                         + "lacks its caller's search path or database. Choose that in the step and its callbacks too");
             }
             if (lease != null && lease.stepChecks().hasSetting && !hasSetting) {
-                jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, "a step has its own connection to " + resource.name()
+                jta.doubtPolicy().doubtCommit(DoubtfulWork.SCHEMAS, "a step has its own connection to " + resource.name()
                         + ", which lacks a variable that its caller has set. Set that in the step and its callbacks too");
             }
             caller.stepResources.add(resource);
@@ -237,7 +237,7 @@ final class StepChecks {
                 use.doubt.report("it writes to " + name + ", which its caller then reads from an older snapshot. Return what "
                         + "the caller needs, or give the caller the isolation level READ_COMMITTED");
             } else if (written != null && table.getValue() && use.statements == 0 && use.hadFence && tables.keepsSnapshot()) {
-                jta.doubtPolicy().warn(DoubtfulWork.LOCKS, "a step writes to " + name + ", which its caller then "
+                jta.doubtPolicy().doubtCommit(DoubtfulWork.LOCKS, "a step writes to " + name + ", which its caller then "
                         + "reads from an older snapshot, taken for its guard row or for an object of the driver. Return what the "
                         + "caller needs, or give the caller the isolation level READ_COMMITTED");
             }

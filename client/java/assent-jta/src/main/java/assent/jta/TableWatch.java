@@ -378,7 +378,7 @@ final class TableWatch {
     /** The branch commits before the decision, because it is {@code what}. */
     void checkNotifications(String what) {
         if (hasNotified) {
-            jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, what + " runs NOTIFY at " + resource.name()
+            jta.doubtPolicy().doubtCommit(DoubtfulWork.SEPARATE_WRITES, what + " runs NOTIFY at " + resource.name()
                     + ", which is delivered even if the transaction rolls back. Use the outbox");
         }
     }

@@ -97,14 +97,14 @@ final class UnlockedReads {
             Matcher changes = (inserts ? UPSERT : UPDATE).matcher(text);
             if (changes.matches() && overwritesNumber(table, changes.group(1), reads)
                     && !(session.isPostgresql() && tables.keepsSnapshot())) { // then a concurrent change fails the update
-                step.doubt().logOnce("it or its callback reads a number of " + table + " without a lock and then overwrites it, "
-                        + "so it may lose a concurrent change. Add to the column in SQL, or read it with SELECT FOR UPDATE");
+                step.doubt().doubtCommit("it or its callback reads a number of " + table + " without a lock and then overwrites "
+                        + "it, so it may lose a concurrent change. Add to the column in SQL, or read it with SELECT FOR UPDATE");
             }
             return;
         }
         resource.checkedTables.add(table);
         if (contention.getOrDefault(table, false) && !(inserts && searchesUniqueKeys(table, reads))) {
-            doubts.warn(DoubtfulWork.LOCKS, "a joined request " + (inserts ? "inserts" : "changes")
+            doubts.doubtCommit(DoubtfulWork.LOCKS, "a joined request " + (inserts ? "inserts" : "changes")
                     + " a row of " + table + " at " + resource.name() + ", which it has read without a lock while another "
                     + "transaction was prepared. A lock of the application ends before that commit. " + (inserts
                     ? "Rely on a unique key, or first lock a row" : "Read the row with SELECT FOR UPDATE"));

@@ -15,6 +15,7 @@ import java.util.Set;
 import java.util.TreeSet;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import org.springframework.beans.factory.BeanFactory;
 import org.springframework.boot.context.properties.bind.BindHandler;
 import org.springframework.boot.context.properties.bind.Bindable;
 import org.springframework.boot.context.properties.bind.Binder;
@@ -68,8 +69,9 @@ record AssentProperties(
     }
 
     /** The application may have declared its intended work in Java. */
-    void configure(DoubtPolicy policy) {
+    void configure(DoubtPolicy policy, BeanFactory beans) {
         policy.setRefused(refused, refusesAllDoubts());
+        policy.setRefuser(strict.equals(Strictness.PEDANTIC.name()) ? new CommitRefuser(beans) : null);
         if (!intended.isEmpty()) {
             policy.setIntended(intended);
         }
@@ -80,7 +82,7 @@ record AssentProperties(
     }
 
     boolean refusesAllDoubts() {
-        return strict.equals(Strictness.ALL.name());
+        return Strictness.valueOf(strict).compareTo(Strictness.ALL) >= 0;
     }
 
     record Database(

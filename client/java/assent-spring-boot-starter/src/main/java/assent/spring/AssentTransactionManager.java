@@ -298,7 +298,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
                             System.nanoTime() + TimeUnit.SECONDS.toNanos(determineTimeout(definition))));
                 }
                 if (!isGlobalRollbackOnParticipationFailure() && !definition.isReadOnly()) {
-                    jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, "without "
+                    jta.doubtPolicy().doubtCommit(DoubtfulWork.CAUGHT_ERRORS, "without "
                             + "globalRollbackOnParticipationFailure, the writes of a failed method commit with a joined request, "
                             + "step or effect that catches its exception. Let that exception pass");
                 }
@@ -322,7 +322,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
         if (!status.isReadOnly()) {
             jta.checkAtCommit(() -> {
                 if (!status.isCompleted()) {
-                    jta.doubtPolicy().warn(DoubtfulWork.REFUSED_COMMITS, LEFT_OPEN);
+                    jta.doubtPolicy().doubtCommit(DoubtfulWork.REFUSED_COMMITS, LEFT_OPEN);
                 }
             });
         }
@@ -390,7 +390,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
             if (jta.isJoined() && !jta.isInStep()) {
                 jta.reportListedDoubt(DoubtfulWork.TIMEOUTS, reason);
             } else {
-                jta.doubtPolicy().warn(DoubtfulWork.TIMEOUTS, reason);
+                jta.doubtPolicy().doubtCommit(DoubtfulWork.TIMEOUTS, reason);
             }
         }
     }

@@ -140,7 +140,7 @@ final class ClearedEntities implements TransactionSynchronization {
     }
 
     private void warnOfChange(EntityEntry entry, String cause) {
-        doubts.warn(DoubtfulWork.READ_ONLY, "a transaction commits without the change of a "
+        doubts.doubtCommit(DoubtfulWork.READ_ONLY, "a transaction commits without the change of a "
                 + entry.getEntityName() + ", because " + cause + ". Detach an entity before changing it for display");
     }
 
@@ -165,7 +165,7 @@ final class ClearedEntities implements TransactionSynchronization {
                     .ifPresent(each -> warnOfChange(each.getValue(), "its session has FlushMode.MANUAL and was not flushed"));
         }
         if (refreshed != null) { // that is also the way to discard a change
-            doubts.warn(DoubtfulWork.CLEARED_ENTITIES, "EntityManager.refresh() has dropped the "
+            doubts.doubtCommit(DoubtfulWork.CLEARED_ENTITIES, "EntityManager.refresh() has dropped the "
                     + "change of a " + refreshed.getEntityName() + ", but the other work commits. Flush first");
         }
         if (dropped != null) {

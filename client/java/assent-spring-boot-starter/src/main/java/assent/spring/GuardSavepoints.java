@@ -53,14 +53,14 @@ final class GuardSavepoints {
     /** Call it before the commit of guard rows. The work within a savepoint may be optional. */
     void checkCommit(DoubtPolicy doubts, String method) {
         if (hasRunStaleEntry) {
-            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, method + " executes a batch with an entry that a "
+            doubts.doubtCommit(DoubtfulWork.CAUGHT_ERRORS, method + " executes a batch with an entry that a "
                     + "rollback to a savepoint has not removed. Execute or clear the batch within each savepoint");
         } else if (hasUndoneWork) {
-            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, "a savepoint has undone part of the guarded work "
+            doubts.doubtCommit(DoubtfulWork.CAUGHT_ERRORS, "a savepoint has undone part of the guarded work "
                     + "of " + method + ", but a repetition skips all of it. Let the exception pass, or set the savepoint before "
                     + "the guard");
         } else if (hasUnguardedWrite) { // it may only record the failure
-            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, method + " writes after a savepoint has undone "
+            doubts.doubtCommit(DoubtfulWork.CAUGHT_ERRORS, method + " writes after a savepoint has undone "
                     + "its guard row, so a repetition makes that write again. Enter the guard again after that rollback");
         }
     }

@@ -143,7 +143,7 @@ final class GuardedWork {
         /** A second delivery of a message within a batch has another string as its id. */
         void checkRetry(Call repeated) {
             if (repeated.xid() == call.xid() && repeated.branch().equals(call.branch()) && repeated.op().equals(call.op())) {
-                doubts.warn(DoubtfulWork.CAUGHT_ERRORS, "the transaction of " + method + " enters the guard again "
+                doubts.doubtCommit(DoubtfulWork.CAUGHT_ERRORS, "the transaction of " + method + " enters the guard again "
                         + "and finds its own row, so a retry within it skips the work that is missing. Retry the transaction");
             }
         }

@@ -96,9 +96,9 @@ final class JoinedMethods implements TransactionSynchronization {
             if (from.readOnly && (hasWritingMethod || jta.hasEffects()) && ChangedSessions.hasUnflushedChanges()) {
                 AssentTransactionManager.reportDroppedChanges(jta, from.name == null ? "a joined request's method" : from.name);
             } else if (from.readOnly && jta.isChangingRequest() && ChangedSessions.hasUnflushedChanges()) {
-                jta.doubtPolicy().warn(DoubtfulWork.READ_ONLY, (from.name == null ? "a method" : from.name) + " is readOnly, so "
-                        + "the changes of its entities are dropped, while the caller of its joined request commits. Remove "
-                        + "readOnly, or detach an entity before changing it for display");
+                jta.doubtPolicy().doubtCommit(DoubtfulWork.READ_ONLY, (from.name == null ? "a method" : from.name) + " is "
+                        + "readOnly, so the changes of its entities are dropped, while the caller of its joined request commits. "
+                        + "Remove readOnly, or detach an entity before changing it for display");
             }
             sessions.leaveMethod(from.readOnly);
         }

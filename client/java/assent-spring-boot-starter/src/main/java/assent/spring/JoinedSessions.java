@@ -130,7 +130,7 @@ final class JoinedSessions {
             if (entry.getStatus() == Status.DELETED || !entry.isExistsInDatabase()) {
                 return;
             } else if (hasChangedAssociation(each.getKey(), entry)) {
-                jta.doubtPolicy().warn(DoubtfulWork.CLOSED_SESSIONS, "a joined request has changed an association "
+                jta.doubtPolicy().doubtCommit(DoubtfulWork.CLOSED_SESSIONS, "a joined request has changed an association "
                         + "of a " + entry.getEntityName() + " between its @Transactional methods. The next one writes all "
                         + "changes, even unsaved ones. Make the handler one method, or detach the entity");
                 return;

@@ -62,6 +62,10 @@ final class LocalScope implements TransactionSynchronization {
     private Runnable lastCheck;
     /** It waits for the commit, which JPA refuses after most errors. */
     private Runnable commitWarning;
+    /** Refuses doubtful work, or is null. */
+    private Runnable refusal;
+    /** Whether Spring is calling the synchronizations that follow this one in {@code beforeCommit()}. */
+    private boolean isCommitting;
     private EscapeLog log;
     private String escape;
 
@@ -184,13 +188,17 @@ final class LocalScope implements TransactionSynchronization {
             doubts.report(DoubtfulWork.CAUGHT_ERRORS, DoubtPolicy.Refusal.IF_LISTED, work + " has caught an SQL error that has "
                     + "rolled back its earlier writes, but its commit reports success. Let that exception pass");
         } else if (hasRolledBack) { // it may have repeated those writes
-            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, work + " commits after Connection.rollback() has "
+            doubts.doubtCommit(DoubtfulWork.CAUGHT_ERRORS, work + " commits after Connection.rollback() has "
                     + "undone its earlier writes. Throw an exception instead");
         } else if (hasFailedInBulk) {
-            doubts.warn(DoubtfulWork.CAUGHT_ERRORS, BulkInserts.WARNING);
+            doubts.doubtCommit(DoubtfulWork.CAUGHT_ERRORS, BulkInserts.WARNING);
         } else if (endsWithViolation) {
-            commitWarning = () -> doubts.warn(DoubtfulWork.CAUGHT_ERRORS, work + " has caught the failure of its last write, but "
-                    + "commits the earlier ones and counts as done. Throw Guard.Refusal, or let that exception pass");
+            String reason = work + " has caught the failure of its last write, but commits the earlier ones and counts as done. "
+                    + "Throw Guard.Refusal, or let that exception pass";
+            commitWarning = () -> doubts.warn(DoubtfulWork.CAUGHT_ERRORS, reason);
+            if (doubts.isPedantic()) {
+                doubts.doubtCommit(DoubtfulWork.CAUGHT_ERRORS, reason);
+            }
         }
         checkMarker(doubts, work);
     }
@@ -235,6 +243,27 @@ final class LocalScope implements TransactionSynchronization {
     void noteEscape(EscapeLog destination, String reason) {
         log = destination;
         escape = reason;
+    }
+
+    /** The check may throw to roll the transaction back. */
+    void addRefusal(Runnable check) {
+        refusal = refusal == null ? check : refusal;
+        if (isCommitting) {
+            beforeCommit(false);
+        }
+    }
+
+    @Override
+    public void beforeCommit(boolean readOnly) {
+        isCommitting = true;
+        if (refusal != null && escape == null) {
+            refusal.run();
+        }
+    }
+
+    @Override
+    public void beforeCompletion() {
+        isCommitting = false;
     }
 
     @Override

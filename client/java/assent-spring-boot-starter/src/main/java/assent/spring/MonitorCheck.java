@@ -60,14 +60,14 @@ final class MonitorCheck {
     /** Call it within the block. {@code name} may be null. */
     void check(AssentJta jta, String name) {
         check(name, false, new Reporter(jta::reportDoubt, jta::reportListedDoubt,
-                (kind, reason) -> jta.doubtPolicy().warn(kind, reason), jta::checkAtCommit));
+                jta.doubtPolicy()::doubtCommit, jta::checkAtCommit));
     }
 
-    /** A local manager does not announce a method that takes part, so a statement of that method calls this. It only warns. */
+    /** A local manager does not announce a method that takes part, so a statement of that method calls this. */
     void checkStatement(DoubtPolicy doubts, String name) {
-        BiConsumer<DoubtfulWork, String> warn = (kind, reason) -> doubts.warn(kind, reason);
-        check(name, true, new Reporter(warn, warn, warn, check -> TransactionSynchronizationManager.registerSynchronization(
-                new TransactionSynchronization() {
+        BiConsumer<DoubtfulWork, String> early = doubts::doubtCommit;
+        check(name, true, new Reporter(early, early, doubts::warn,
+                check -> TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                     @Override
                     public void afterCommit() {
                         check.run();

@@ -80,7 +80,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     public void setApplicationContext(ApplicationContext applicationContext) {
         context = applicationContext;
         AssentProperties properties = AssentProperties.bind(applicationContext.getEnvironment());
-        properties.configure(doubts);
+        properties.configure(doubts, applicationContext);
         unlocked = properties.outboxUnlocked();
         json = SingletonSupplier.of(() -> OutboxJson.create(applicationContext));
     }
@@ -130,7 +130,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         if (key != null && hooks.keys.add(name)
                 && suspended.get().values().stream().anyMatch(outer -> outer != hooks && !outer.completing
                         && outer.keys.contains(name))) {
-            doubts.warn(DoubtfulWork.SEPARATE_WRITES, "a step or new transaction sends a message "
+            doubts.doubtCommit(DoubtfulWork.SEPARATE_WRITES, "a step or new transaction sends a message "
                     + "with a key that its caller has used. It commits first, so its message overtakes the caller's. Send both "
                     + "in steps, or both in the caller");
         }
@@ -175,7 +175,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
             doubts.warn(DoubtfulWork.SEPARATE_WRITES, "a message is sent on a connection that no "
                     + "transaction manager commits, so it is lost. Send it in a transaction of the outbox's data source");
         } else if (OpenManagers.findOwner(dataSource) == null && hasOtherTransaction()) {
-            doubts.warn(DoubtfulWork.SEPARATE_WRITES, "a message is sent while another data source "
+            doubts.doubtCommit(DoubtfulWork.SEPARATE_WRITES, "a message is sent while another data source "
                     + "has a transaction, and is delivered even if that one rolls back. Use an outbox of that database");
         }
         Hooks enclosing = suspended.get().get(TransactionSynchronizationManager.getResource(dataSource));

@@ -153,7 +153,7 @@ final class PayloadCheck {
     }
 
     private void warn(Object part, String finding) {
-        doubts.warn(DoubtfulWork.PAYLOADS, "the JSON of a payload's " + part.getClass().getName() + " " + finding);
+        doubts.doubtCommit(DoubtfulWork.PAYLOADS, "the JSON of a payload's " + part.getClass().getName() + " " + finding);
     }
 
     /** A mapper may have another naming strategy. */

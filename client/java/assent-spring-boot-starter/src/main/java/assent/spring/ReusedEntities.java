@@ -63,8 +63,8 @@ final class ReusedEntities implements MergeEventListener {
             EntityPersister persister = event.getSession().getEntityPersister(event.getEntityName(), entity);
             List<Object> numbers = Stream.of(persister.getValues(entity)).map(each -> each instanceof Number ? each : 0).toList();
             if (merges.undone.stream().anyMatch(earlier -> earlier.entity.get() == entity && !earlier.numbers.equals(numbers))) {
-                doubts.warn(DoubtfulWork.CACHES, "a transaction changes and merges a " + persister.getEntityName() + " that "
-                        + "still has its changes of a transaction that has rolled back. Load it within each transaction");
+                doubts.doubtCommit(DoubtfulWork.CACHES, "a transaction changes and merges a " + persister.getEntityName()
+                        + " that still has its changes of a transaction that has rolled back. Load it within each transaction");
             }
             merges.own.add(new Merge(new WeakReference<>(entity), numbers));
         }

@@ -131,7 +131,7 @@ final class RoutedEntities implements PersistEventListener, MergeEventListener {
                     noteNewEntity(session, entity);
                     if (earlier != null && !type.eventName().equals("save") && earlier != origins.get(new Identity(entity, null))
                             && !Routes.isReplica(jta, earlier)) {
-                        jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, "a detached " + entity.getClass().getName()
+                        jta.doubtPolicy().doubtCommit(DoubtfulWork.SCHEMAS, "a detached " + entity.getClass().getName()
                                 + " updates a row of another database than its own, because a router has changed its target");
                     }
                 }
@@ -240,7 +240,7 @@ final class RoutedEntities implements PersistEventListener, MergeEventListener {
         Set<DataSource> known = ((Sources) jta.getResource(this)).bySession.computeIfAbsent(session, same -> new HashSet<>());
         if (isLazy && !known.isEmpty() && !known.contains(target) && !Routes.isReplica(jta, target)
                 && known.stream().noneMatch(source -> Routes.isReplica(jta, source))) {
-            jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, "a routing data source has changed its target before a "
+            jta.doubtPolicy().doubtCommit(DoubtfulWork.SCHEMAS, "a routing data source has changed its target before a "
                     + "lazy association was loaded, so that comes from another database, and is written there. Keep the target "
                     + "until the transaction ends");
         }

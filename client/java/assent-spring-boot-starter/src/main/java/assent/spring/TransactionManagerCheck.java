@@ -48,7 +48,7 @@ final class TransactionManagerCheck implements SmartInitializingSingleton {
         jta.setFramework(new SpringFramework(jta, localManager, side, properties.stickyRouting(), properties.isStrict(),
                 properties.refusesAllDoubts(), beans.getBean(CacheUses.class).startWatching(jta, beans),
                 new MonitorCheck(MonitorCheck.CALLERS, beans), beans.getBean(ForeignPools.class).workerWrites()));
-        properties.configure(jta.doubtPolicy());
+        properties.configure(jta.doubtPolicy(), beans);
         if (BootClasses.HAS_HIBERNATE) {
             beans.getBean(ForeignPools.class).unguardedWrites().foreignUnits =
                     RoutedEntities.install(jta, beans, properties.stickyRouting());

@@ -59,7 +59,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
 
     UnguardedWrites(ListableBeanFactory beans, AssentProperties properties, BooleanSupplier isInJta,
             Consumer<SQLException> failTransaction) {
-        properties.configure(doubts);
+        properties.configure(doubts, beans);
         this.beans = beans;
         this.guardedWork = new GuardedWork(doubts, beans,
                 reason -> new SeparateWrite(DoubtfulWork.LISTENER_WRITES, reason, Refusal.IF_LISTED, null));
@@ -487,7 +487,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
             } else if (hasRun) {
                 doubts.report(DoubtfulWork.EMPTY_ACTIONS, refusal, explainEmptyAction());
             } else if (isIdle && !op.equals("confirm")) {
-                doubts.warn(DoubtfulWork.EMPTY_ACTIONS, "the " + op + " at " + name + " has run no statement, but "
+                doubts.doubtCommit(DoubtfulWork.EMPTY_ACTIONS, "the " + op + " at " + name + " has run no statement, but "
                         + "counts as done. Check how the effect tests call.op(), and load an entity within it, or its "
                         + "change is not written");
             }

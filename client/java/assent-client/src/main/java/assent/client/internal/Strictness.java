@@ -4,7 +4,7 @@ import java.util.Locale;
 
 /** Not part of the API. The values of {@code assent.strict}. */
 public enum Strictness {
-    FALSE, TRUE, ALL;
+    FALSE, TRUE, ALL, PEDANTIC;
 
     /** Accepts Spring's spellings of a boolean. */
     public static Strictness parse(String value) {
@@ -12,7 +12,9 @@ public enum Strictness {
             case "", "false", "off", "no", "0" -> FALSE;
             case "true", "on", "yes", "1" -> TRUE;
             case "all" -> ALL;
-            default -> throw new IllegalArgumentException("assent.strict must be false, true or all, not '" + value + "'");
+            case "pedantic" -> PEDANTIC;
+            default -> throw new IllegalArgumentException("assent.strict must be false, true, all or pedantic, not '" + value
+                    + "'");
         };
     }
 }

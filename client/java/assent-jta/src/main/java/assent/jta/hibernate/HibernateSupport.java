@@ -115,7 +115,7 @@ public final class HibernateSupport implements ServiceContributor, Integrator {
         events.getEventListenerGroup(EventType.FLUSH).appendListener(event -> {
             if (jta.isJoined() && POST_COMMIT.stream().anyMatch(type -> events.getEventListenerGroup(type).count() > 0)
                     && event.getSession().getActionQueue().hasAfterTransactionActions()) {
-                jta.doubtPolicy().warn(DoubtfulWork.LOCAL_TRANSACTIONS, "a joined request ends before its "
+                jta.doubtPolicy().doubtCommit(DoubtfulWork.LOCAL_TRANSACTIONS, "a joined request ends before its "
                         + "caller's decision, so Hibernate's post-commit listeners do not learn of the commit. Use the outbox");
             }
         });

@@ -10,10 +10,10 @@ public interface Doubt {
     /** For work that is usually correct. It throws only with {@code assent.strict=all}. */
     void warn(String reason);
 
-    /** It never throws. */
-    void logOnce(String reason);
+    /** It warns. With {@code assent.strict=pedantic}, the commit of the thread's transaction fails. */
+    void doubtCommit(String reason);
 
-    /** Only {@code assent.refused} makes it throw. */
+    /** Only {@code assent.refused} and {@code assent.strict=pedantic} make it throw. */
     void warnUnlessRefused(DoubtfulWork kind, String reason);
 
     /** Whether its compensation assumes that it has changed rows, or it compensates a step that has. */

@@ -7,11 +7,15 @@ import java.sql.Connection;
 import java.util.Collection;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Consumer;
 
 /** Not part of the API. Decides whether doubtful work passes, causes one warning or is refused. */
 public final class DoubtPolicy {
-    /** What makes a check refuse. The checks of {@code assent.strict=all} are fixed, because programs work with that setting. */
-    public enum Refusal { BY_ALL, IF_LISTED, NEVER }
+    /**
+     * What makes a check refuse. {@code assent.strict=pedantic} includes the first three. The checks of each setting are fixed,
+     * because programs work with it.
+     */
+    public enum Refusal { BY_ALL, IF_LISTED, BY_PEDANTIC, NEVER }
 
     /** The remedy for a write that must outlast a rollback. */
     public static final String KEEP_WRITE =
@@ -22,6 +26,8 @@ public final class DoubtPolicy {
     private volatile Set<DoubtfulWork> intended = Set.of();
     private volatile Set<DoubtfulWork> refused = Set.of();
     private volatile boolean refusesAll;
+    /** Makes the commit of the thread's transaction fail. Null without {@code assent.strict=pedantic}. */
+    private volatile Consumer<AssentException> refuser;
 
     public DoubtPolicy(System.Logger log) {
         this.log = log;
@@ -36,9 +42,35 @@ public final class DoubtPolicy {
         refusesAll = all;
     }
 
+    public void setRefuser(Consumer<AssentException> commitRefuser) {
+        refuser = commitRefuser;
+    }
+
+    public boolean isPedantic() {
+        return refuser != null;
+    }
+
     public boolean refuses(DoubtfulWork kind, Refusal refusal) {
-        return refusal != Refusal.NEVER && !intended.contains(kind)
-                && (refused.contains(kind) || refusesAll && refusal == Refusal.BY_ALL);
+        return !intended.contains(kind) && switch (refusal) {
+            case BY_ALL -> refusesAll || refused.contains(kind);
+            case IF_LISTED -> isPedantic() || refused.contains(kind);
+            case BY_PEDANTIC -> isPedantic();
+            case NEVER -> false;
+        };
+    }
+
+    /** For work that a rollback of the thread's transaction undoes. With {@code assent.strict=pedantic}, its commit fails. */
+    public void doubtCommit(DoubtfulWork kind, String reason) {
+        warn(kind, Refusal.BY_PEDANTIC, reason);
+        if (!intended.contains(kind)) {
+            refuseCommitIfPedantic(kind.explain(reason));
+        }
+    }
+
+    public void refuseCommitIfPedantic(String explanation) {
+        if (isPedantic()) {
+            refuser.accept(new AssentException("CONFLICT", explanation, null));
+        }
     }
 
     /** Throws {@link AssentException} if the work is to be refused. */
@@ -58,7 +90,7 @@ public final class DoubtPolicy {
     /** A method takes part in the transaction of a step, a callback or an effect. {@code method} may be null. */
     public void checkIsolation(String method, int declared, int actual) {
         if (declared != actual && declared != Connection.TRANSACTION_READ_UNCOMMITTED) {
-            warn(DoubtfulWork.LOCKS, "the isolation level of " + (method != null ? method : "a method") + " does "
+            doubtCommit(DoubtfulWork.LOCKS, "the isolation level of " + (method != null ? method : "a method") + " does "
                     + "not apply, because it takes part in the transaction of a step or of the guard. Declare it on the step, "
                     + "or on a method that calls a static method of Guard, or lock the rows");
         }
@@ -75,7 +107,7 @@ public final class DoubtPolicy {
             log.log(Level.WARNING, "This may be a mistake" + switch (refusal) {
                 case BY_ALL -> ", which assent.strict=all refuses";
                 case IF_LISTED -> ", which assent.refused=" + kind.formatName() + " refuses";
-                case NEVER -> "";
+                case BY_PEDANTIC, NEVER -> "";
             } + ": {0}", kind.explain(reason));
         }
     }

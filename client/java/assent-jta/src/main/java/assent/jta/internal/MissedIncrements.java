@@ -41,7 +41,7 @@ public final class MissedIncrements {
 
     /** Call it if other work commits. Throws if that is to be refused. */
     public void report(DoubtPolicy doubts, DoubtfulWork kind) {
-        failed.forEach(table -> doubts.warn(kind, "an update that adds to or subtracts from a row of "
+        failed.forEach(table -> doubts.doubtCommit(kind, "an update that adds to or subtracts from a row of "
                 + table + " has failed, but the other work commits. Let its exception pass, unless the update was repeated"));
         tables.forEach(table -> doubts.report(kind, DoubtPolicy.Refusal.IF_LISTED, "an update has added to or subtracted from "
                 + "no row of " + table + ", but the other work commits. Check the number of rows, and throw"));

@@ -116,7 +116,7 @@ public final class TenantTables {
 
     private void report(String table, DoubtPolicy doubts) {
         reported.add(table);
-        doubts.warn(DoubtfulWork.SCHEMAS, "a statement at " + resource + " uses the table " + table
+        doubts.doubtCommit(DoubtfulWork.SCHEMAS, "a statement at " + resource + " uses the table " + table
                 + " in the login's schema, although the current tenant has its own. Under JTA, Hibernate's provider chooses the "
                 + "schema only at Hibernate's first use. Give the statement a data source that chooses it too, or qualify the "
                 + "table's name");

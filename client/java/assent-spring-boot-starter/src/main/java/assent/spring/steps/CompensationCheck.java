@@ -4,6 +4,7 @@ import assent.client.Call;
 import assent.client.internal.OwnSql;
 import assent.jta.DoubtfulWork;
 import assent.jta.StepTransactions.Changes;
+import assent.jta.internal.DoubtPolicy;
 import java.sql.Connection;
 import java.util.List;
 import java.util.Map;
@@ -16,7 +17,8 @@ import org.springframework.jdbc.core.JdbcTemplate;
 
 /**
  * Warns of a callback whose changes do not fit its step's. A step leaves the tables that it has written in the token of its
- * guard row. That costs a round trip, so a process does it only for the first calls of each step with each set of tables.
+ * guard row. That costs a round trip, so a process does it only for the first calls of each step with each set of tables,
+ * unless the comparison may refuse.
  */
 final class CompensationCheck {
     private static final int CALLS_MAX = 1000;
@@ -32,12 +34,17 @@ final class CompensationCheck {
     /** The token of a step whose compensation takes the result, which may tell it of any table, if the step has only read. */
     private static final long HAS_ONLY_READ = 2;
 
+    private final DoubtPolicy policy;
     private final Map<List<Object>, Integer> calls = new ConcurrentHashMap<>();
     /** By a step's name, the tables that any of its calls have written, and those of the steps that it has called. */
     private final Map<String, Long> ownTables = new ConcurrentHashMap<>();
     private final Map<String, Long> innerTables = new ConcurrentHashMap<>();
     /** By a step's name and a checksum. They only make a warning more exact. */
     private final Map<List<Object>, String> tableNames = new ConcurrentHashMap<>();
+
+    CompensationCheck(DoubtPolicy policy) {
+        this.policy = policy;
+    }
 
     /** Call it after the step's last statement, when its method has returned. {@code outer} has called it, or is null. */
     void recordStep(BoundStep step, StepMethod outer, String xid, String branch, Changes changes) {
@@ -58,7 +65,8 @@ final class CompensationCheck {
     }
 
     private boolean admitCall(BoundStep step, Object kind) {
-        return calls.merge(List.of(step.method.name, kind), 1, (count, one) -> Math.min(count, CALLS_MAX) + one) <= CALLS_MAX;
+        return calls.merge(List.of(step.method.name, kind), 1, (count, one) -> Math.min(count, CALLS_MAX) + one) <= CALLS_MAX
+                || policy.isPedantic();
     }
 
     private static long encodeTables(Changes changes) {
@@ -138,8 +146,8 @@ final class CompensationCheck {
             long written = inserted + countFields(token, Changes.computeChecksum(table) << 1 | 1);
             boolean deletesMore = rows.deleted() > inserted && rows.inserted() == 0;
             if (written > 0 && rows.isExact() && (deletesMore || rows.largestUpdate() > written)) {
-                doubt.logOnce("its compensation " + (deletesMore ? "deletes" : "updates") + " more rows of " + table + " than "
-                        + "the step has " + (deletesMore ? "inserted" : "written") + ", so it may undo the work of another "
+                doubt.doubtCommit("its compensation " + (deletesMore ? "deletes" : "updates") + " more rows of " + table
+                        + " than the step has " + (deletesMore ? "inserted" : "written") + ", so it may undo the work of another "
                         + "transaction. Let the step return the keys of its own rows, and whether it has created them");
             }
         });
@@ -152,7 +160,7 @@ final class CompensationCheck {
                 .filter(checksum -> !changes.mayHaveWritten(word -> Changes.computeChecksum(word) == checksum)).findFirst();
         if (omitted.isPresent() && !hasTrigger(step, changes.written())) {
             String name = tableNames.get(List.<Object>of(step.method.name, omitted.getAsInt()));
-            doubt.logOnce("its compensation does not write " + (name != null ? "the table " + name
+            doubt.doubtCommit("its compensation does not write " + (name != null ? "the table " + name
                     : "a table other than " + String.join(" and ", changes.tables().keySet())) + ", in which the step has "
                     + "updated or deleted rows, so that change stays after the rollback");
         }

@@ -57,8 +57,8 @@ final class ConfirmedEntities implements TransactionSynchronization {
 
     private void reportEntities(Object session) {
         for (String name : listEntities(session)) {
-            doubt.logOnce("its caller has loaded a " + name + " before the confirm, and with open-in-view a later transaction "
-                    + "still sees those values. Call EntityManager.clear() between the transactions");
+            doubt.doubtCommit("its caller has loaded a " + name + " before the confirm, and with open-in-view a later "
+                    + "transaction still sees those values. Call EntityManager.clear() between the transactions");
         }
     }
 }

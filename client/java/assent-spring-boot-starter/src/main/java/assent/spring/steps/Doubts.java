@@ -4,6 +4,7 @@ import assent.client.AssentException;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.Doubt;
+import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.spring.web.SentRequests;
 import java.lang.System.Logger.Level;
 import java.util.List;
@@ -13,6 +14,7 @@ import java.util.concurrent.ConcurrentHashMap;
 /** Decides what becomes of a step whose work may be a mistake, but cannot be told from correct work. */
 final class Doubts {
     private static final System.Logger LOG = System.getLogger("assent.spring");
+    private static final String DECLARATION = ". If it is correct, list it in assent.steps.reviewed";
 
     private final AssentJta jta;
     private final StepSettings settings;
@@ -59,14 +61,17 @@ final class Doubts {
             if (jta.framework().refusesAllDoubts()) {
                 report(reason);
             } else {
-                logOnce(reason);
+                doubtCommit(reason);
             }
         }
 
         @Override
-        public void logOnce(String reason) {
+        public void doubtCommit(String reason) {
             if (!isReviewed(step) && warned.add(describe(step, reason))) {
                 LOG.log(Level.WARNING, "This may be a mistake: {0}", describe(step, reason));
+            }
+            if (!isReviewed(step)) {
+                jta.doubtPolicy().refuseCommitIfPedantic(describe(step, reason));
             }
         }
 
@@ -79,7 +84,7 @@ final class Doubts {
 
         void warnOfEmptyTry() {
             if (!isReviewed(step)) {
-                jta.doubtPolicy().warn(DoubtfulWork.EMPTY_ACTIONS, "the TCC step " + step.name
+                jta.doubtPolicy().doubtCommit(DoubtfulWork.EMPTY_ACTIONS, "the TCC step " + step.name
                         + " has only read, so it has reserved nothing for the writes of its confirm, which runs after the locks "
                         + "of the step and its caller have ended. Write a reservation that the check of the next try counts, or "
                         + "list the step in assent.steps.reviewed if its confirm needs none, as with a credit");
@@ -109,7 +114,7 @@ final class Doubts {
         @Override
         public void noteNoStatement() {
             if (!SentRequests.hasAny()) {
-                jta.doubtPolicy().warn(DoubtfulWork.EMPTY_ACTIONS, "the step " + step.name + " has "
+                jta.doubtPolicy().doubtCommit(DoubtfulWork.EMPTY_ACTIONS, "the step " + step.name + " has "
                         + "run no statement, but counts as done. Load an entity within the step, or its change is not written. "
                         + "Declare alwaysCompensate for an effect elsewhere");
             }
@@ -146,23 +151,31 @@ final class Doubts {
 
     /** A rollback of the caller would compensate the step, so only its commit is doubtful. */
     void warnOfRejection(StepMethod step) {
-        jta.checkAtCommit(() -> jta.doubtPolicy().warn(DoubtfulWork.CAUGHT_ERRORS, "an aspect around "
+        jta.checkAtCommit(() -> jta.doubtPolicy().doubtCommit(DoubtfulWork.CAUGHT_ERRORS, "an aspect around "
                 + "the step " + step.name + ", such as a validation, has failed or repeated its call after its work had "
                 + "committed, and that work stays. Check the result within the step"));
     }
 
     void warnOfMissingConfirm(StepMethod step) {
         if (!isReviewed(step)) {
-            jta.doubtPolicy().warn(DoubtfulWork.EMPTY_ACTIONS, "the TCC step " + step.name + " runs "
+            jta.doubtPolicy().report(DoubtfulWork.EMPTY_ACTIONS, Refusal.BY_PEDANTIC, "the TCC step " + step.name + " runs "
                     + "without a transaction, so nothing calls its confirm. Call it within @Transactional");
         }
     }
 
     void warnOfKind(StepMethod step) {
-        if (warned.add(step.name)) {
-            LOG.log(Level.WARNING, "This may be a mistake: {0}", "the step " + step.name + " has changed between @SagaStep and "
-                    + "@TccStep since an unfinished call, whose callback may now undo other work. Check that transaction's rows, "
-                    + "and give such a step a new name");
+        reportEarly(step, "the step " + step.name + " has changed between @SagaStep and @TccStep since an unfinished call, "
+                + "whose callback may now undo other work. Check that transaction's rows, and give such a step a new name");
+    }
+
+    /** The thread's transaction may be that of the caller, whose rollback would run the compensation that is in doubt. */
+    void reportEarly(StepMethod step, String mistake) {
+        if (isReviewed(step)) {
+            return;
+        } else if (jta.doubtPolicy().isPedantic()) {
+            throw new AssentException("CONFLICT", mistake + DECLARATION, null);
+        } else if (warned.add(mistake)) {
+            LOG.log(Level.WARNING, "This may be a mistake: {0}", mistake);
         }
     }
 
@@ -193,7 +206,6 @@ final class Doubts {
     }
 
     private static String describe(StepMethod step, String reason) {
-        return "the step " + step.name + " may have a wrong result: " + reason + ". If it is correct, list it in "
-                + "assent.steps.reviewed";
+        return "the step " + step.name + " may have a wrong result: " + reason + DECLARATION;
     }
 }

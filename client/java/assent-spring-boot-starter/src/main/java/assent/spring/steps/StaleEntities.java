@@ -164,8 +164,8 @@ public final class StaleEntities {
     private void checkDeletion(EntityPersister persister, Object id) {
         if (jta.isActive() && jta.getResource(CallerEntities.class) instanceof CallerEntities caller
                 && noteChange(caller, persister, id)) {
-            caller.doubt.logOnce("it deletes a " + persister.getEntityName() + " that its caller has loaded, and the caller's "
-                    + "find() still returns it. Detach it there");
+            caller.doubt.doubtCommit("it deletes a " + persister.getEntityName() + " that its caller has loaded, and the "
+                    + "caller's find() still returns it. Detach it there");
         }
     }
 
@@ -277,7 +277,7 @@ public final class StaleEntities {
                     && !type.isSame(event.getOldState()[index], value.before())
                     && Objects.equals(event.getState()[index], ReflectionUtils.getField(value.field(), value.entity()))
                     && event.getId().equals(factory.getPersistenceUnitUtil().getIdentifier(value.entity()))) {
-                given.doubt().logOnce("its callback saves the entity of its result, and so overwrites a later change of "
+                given.doubt().doubtCommit("its callback saves the entity of its result, and so overwrites a later change of "
                         + persister.getEntityName() + "." + value.field().getName() + ". Load the entity by its id");
             }
         }

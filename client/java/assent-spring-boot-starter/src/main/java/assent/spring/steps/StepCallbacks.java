@@ -5,6 +5,7 @@ import assent.client.Guard;
 import assent.client.internal.CallThreads;
 import assent.client.internal.WaitingMessages;
 import assent.spring.BootClasses;
+import assent.spring.web.SentRequests;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.util.HashMap;
 import java.util.Map;
@@ -43,7 +44,8 @@ final class StepCallbacks {
         Map<String, StepContext> contexts = runner.settings().contexts();
         Runnable resetLocale = CallerLocale.restore(payload);
         WaitingMessages.Running outer = WaitingMessages.swapCall(new WaitingMessages.Running(call, null));
-        try {
+        SentRequests requests = SentRequests.watchThread(); // a refusal would repeat them
+        try (requests) {
             payload.path("context").properties().forEach(stored -> {
                 if (!contexts.containsKey(stored.getKey())) {
                     throw new IllegalArgumentException("the step " + name + " has stored a value for the StepContext bean '"
@@ -146,9 +148,10 @@ final class StepCallbacks {
                         runner.compensations.checkCallback(step, call, token, changes, doubt);
                     }
                     if (committed && doubt.compensates()) {
-                        replaced.checkCompensation(findRecords(method, call, result), changes.countModified(), doubt::logOnce);
+                        replaced.checkCompensation(findRecords(method, call, result), changes.countModified(),
+                                doubt::doubtCommit);
                     } else if (committed) {
-                        replaced.checkConfirm(findRecords(method, call, result), doubt::logOnce);
+                        replaced.checkConfirm(findRecords(method, call, result), doubt::doubtCommit);
                     }
                 });
             }

@@ -183,7 +183,7 @@ final class StepEntities {
                                         + "change is lost. Load the entity by its id"));
                         Field lost = associations.findLostChange();
                         if (lost != null) {
-                            jta.doubtPolicy().warn(DoubtfulWork.CACHES, "the caller of the step "
+                            jta.doubtPolicy().doubtCommit(DoubtfulWork.CACHES, "the caller of the step "
                                     + step.name + " has changed " + lost + " through its result. That entity is detached, so the "
                                     + "change is lost. Load the entity by its id, or save it");
                         }

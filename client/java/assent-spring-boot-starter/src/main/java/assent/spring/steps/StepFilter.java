@@ -82,7 +82,7 @@ final class StepFilter implements Filter, Ordered {
         }
         try {
             if (StepRunner.HAS_WEB) {
-                CallbackRequests.watchReads(() -> runner.jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, "a callback "
+                CallbackRequests.watchReads(() -> runner.jta.doubtPolicy().doubtCommit(DoubtfulWork.SCHEMAS, "a callback "
                         + "of the step " + name + " reads the HTTP request, which is the cluster's and not that of its step. "
                         + "Pass the value as an argument, or declare a StepContext bean"));
             }

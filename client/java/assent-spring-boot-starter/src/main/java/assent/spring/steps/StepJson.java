@@ -21,7 +21,6 @@ import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
-import java.lang.System.Logger.Level;
 import java.lang.reflect.Type;
 import java.nio.charset.StandardCharsets;
 import java.util.HashSet;
@@ -29,22 +28,23 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 import org.springframework.util.ClassUtils;
 
 /** The arguments and results of steps as JSON. A value that a callback would not get back as it is causes an exception. */
 final class StepJson {
-    private static final System.Logger LOG = System.getLogger("assent.spring");
     /** A larger result leaves no space for the records of {@link ReplacedValues}. */
     private static final int RESULT_BYTES_MAX = 60_000;
 
-    private final Set<String> warned = ConcurrentHashMap.newKeySet();
+    /** Gets a loss that a callback may not mind. */
+    private final BiConsumer<StepMethod, String> reporter;
     private final JsonMapper mapper;
     private final HiddenSets hiddenSets;
 
     /** The application's own mapper is not used, because its settings serve its API and may change with that. */
-    StepJson(List<Module> modules) {
+    StepJson(List<Module> modules, BiConsumer<StepMethod, String> reporter) {
+        this.reporter = reporter;
         mapper = JsonMapper.builder().findAndAddModules().addModule(new Timestamps())
                 .addModule(new SimpleModule("ordered sets").addAbstractTypeMapping(Set.class, LinkedHashSet.class))
                 .addModules(modules)
@@ -88,8 +88,8 @@ final class StepJson {
             fields = e instanceof JsonMappingException failure && !failure.getPath().isEmpty()
                     ? List.of(String.valueOf(failure.getPath().get(failure.getPath().size() - 1).getFieldName())) : List.of();
         }
-        if (!fields.isEmpty() && warned.add(step.name + " " + what + " is older")) {
-            LOG.log(Level.WARNING, "This may be a mistake: {0}", "the stored " + what + " of the step " + step.name + " lacks "
+        if (!fields.isEmpty()) {
+            reporter.accept(step, "the stored " + what + " of the step " + step.name + " lacks "
                     + "the field " + String.join(", ", fields) + ", so a callback gets its initial value, such as 0 or null. "
                     + "Unless that suits the calls of the earlier release, check the rows of their transactions");
         }
@@ -156,8 +156,10 @@ final class StepJson {
     /** The cluster cannot tell a bare null from no result. {@code records} are those of {@link ReplacedValues}. */
     JsonNode encodeResult(StepMethod step, Object result, Map<String, String> records) {
         ObjectNode stored = createObject();
-        stored.set("value", encode(step, "result", step.resultType, result, ignored -> { },
-                pointer -> stored.withArray("/sets").add(pointer)));
+        if (step.keepsResult()) {
+            stored.set("value", encode(step, "result", step.resultType, result, ignored -> { },
+                    pointer -> stored.withArray("/sets").add(pointer)));
+        }
         if (!records.isEmpty() && stored.toString().getBytes(StandardCharsets.UTF_8).length < RESULT_BYTES_MAX) {
             records.forEach(stored.putObject("replaced")::put);
         }
@@ -204,9 +206,8 @@ final class StepJson {
         String difference = new Comparison(part -> {
             if (!(part instanceof Comparison.Loss loss)) {
                 visitor.accept(part);
-            } else if (warned.add(step.name + " " + what + loss)) {
-                LOG.log(Level.WARNING, "This may be a mistake: {0}", "the " + what + " of the step " + step.name + " loses "
-                        + loss.explanation());
+            } else {
+                reporter.accept(step, "the " + what + " of the step " + step.name + " loses " + loss.explanation());
             }
         }).findDifference(value, restore(step, what, type, encoded, pointers));
         if (difference != null) {

@@ -20,6 +20,7 @@ import java.util.function.Consumer;
 import org.aopalliance.intercept.MethodInvocation;
 import org.springframework.aop.ProxyMethodInvocation;
 import org.springframework.transaction.IllegalTransactionStateException;
+import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
@@ -36,7 +37,7 @@ final class StepRunner {
     final StepScope scope;
     final StepJson json;
     final Doubts doubts;
-    final CompensationCheck compensations = new CompensationCheck();
+    final CompensationCheck compensations;
     /** The changes of recent steps that have committed and had no callback yet. The cluster does not learn of a step's commit. */
     final Slots<Map<String, String>> committed = new Slots<>();
     private final SpringInternals.Hooks hooks = SpringInternals.Hooks.resolve();
@@ -58,8 +59,9 @@ final class StepRunner {
         this.settings = settings;
         this.transactions = new StepTransactions(jta, settings.keys());
         this.doubts = new Doubts(jta, settings);
+        this.compensations = new CompensationCheck(jta.doubtPolicy());
         this.scope = new StepScope(jta, transactions, settings.findManager());
-        this.json = new StepJson(settings.listModules());
+        this.json = new StepJson(settings.listModules(), doubts::reportEarly);
         transactions.setCallerCheck(PlainCalls::explain);
     }
 
@@ -120,9 +122,13 @@ final class StepRunner {
                         });
                     }
                     checkListeners(doubt::warn);
-                    runAfterListeners(() -> checkListeners(doubt::logOnce)); // the checks of assent.strict=all are fixed
-                    if (method.keepsResult()) {
-                        runAfterListeners(() -> attempt.keepResult(json.encodeResult(method, value, replaced.listRecords())));
+                    runAfterListeners(() -> checkListeners(doubt::doubtCommit)); // the checks of assent.strict=all are fixed
+                    if (storesResult(method)) {
+                        runAfterListeners(() -> {
+                            if (method.keepsResult() || !replaced.listRecords().isEmpty()) {
+                                attempt.keepResult(json.encodeResult(method, value, replaced.listRecords()));
+                            }
+                        });
                     }
                     if (BootClasses.HAS_JPA) {
                         owners.addAll(StepEntities.findOwners(value));
@@ -140,7 +146,7 @@ final class StepRunner {
         } catch (Throwable e) {
             if (attempt != null) {
                 requests.report(service -> doubts.warnOfRequest(method, service));
-                attempt.fail(isOwnFailure(e) ? ": " + e.getMessage() : " with " + e.getClass().getSimpleName(), e);
+                attempt.fail(describeFailure(e), e);
             }
             if (e instanceof ErrorResult error) {
                 return error.result;
@@ -149,15 +155,24 @@ final class StepRunner {
         }
     }
 
+    /** If a comparison may refuse, the records must reach each instance, or the cluster's next call could pass. */
+    private boolean storesResult(StepMethod method) {
+        return method.keepsResult() || BootClasses.HAS_HIBERNATE && jta.doubtPolicy().isPedantic();
+    }
+
     ReplacedValues createValueWatch(String branch) {
         return new ReplacedValues(text -> transactions.deriveKeys("value " + text, branch).get(0));
     }
 
     /** The text of any other exception, or one that quotes a cause, may contain business data. */
-    private static boolean isOwnFailure(Throwable error) {
+    private static String describeFailure(Throwable error) {
+        if (error instanceof UnexpectedRollbackException rollback && rollback.getRootCause() instanceof AssentException refusal) {
+            return ": " + refusal.getMessage();
+        }
         StackTraceElement[] frames = error.getStackTrace();
-        return error instanceof ErrorResult || error.getCause() == null && frames.length > 0
+        boolean isOwn = error instanceof ErrorResult || error.getCause() == null && frames.length > 0
                 && frames[0].getClassName().startsWith(StepRunner.class.getPackageName() + ".");
+        return isOwn ? ": " + error.getMessage() : " with " + error.getClass().getSimpleName();
     }
 
     private void checkListeners(Consumer<String> reporter) {
@@ -245,7 +260,7 @@ final class StepRunner {
     private String register(StepMethod method, StepTransactions.Attempt attempt, ObjectNode payload) {
         String url = settings.url() + PATH + method.name;
         Map<String, Object> plan = new HashMap<>(
-                Map.of("cancelUrl", url, "payload", payload, "keepResult", method.keepsResult()));
+                Map.of("cancelUrl", url, "payload", payload, "keepResult", storesResult(method)));
         if (method.confirm != null) {
             plan.put("confirmUrl", url);
         }
