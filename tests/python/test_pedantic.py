@@ -70,6 +70,72 @@ def test_a_joined_request(caller, service, settings, caplog):
         assert service.server.balance(caller.account) == before + (report != "refused")
 
 
+@for_services("fastapi-psycopg")
+@pytest.mark.parametrize("work, message", [("several", "several local transactions"), ("request", "is not listed")])
+def test_the_declaration_covers_the_setting_all(caller, service, settings, caplog, work, message):
+    """The first is refused at the block's end, and the second at once."""
+    def handle(_):
+        if accepts:
+            assent.accept_warnings()
+        if work == "several":
+            test_strict_all.run_local(service, f"select 1 from account where id = '{caller.account}' for update", "select 1")
+        test_strict_all.run_local(service, f"update account set balance = balance + 1 where id = '{caller.account}'")
+        if work == "request":
+            with test_strict_all.create_http(f"{service.url}/listed") as other:
+                other.post(f"{service.url}/missing")
+
+    service.then = handle
+    for settings.strict, accepts, report in ("all", False, "refused"), ("all", True, ""), (True, True, ""):
+        before = service.server.balance(caller.account)
+        with expect_report(report, message, caplog), caller.client.transaction(wait=90):
+            caller.http.post("/hook")
+        assert service.server.balance(caller.account) == before + accepts
+
+
+@pytest.mark.parametrize("statements, report", [
+    ("a lock; b lock; a write; b write", ""), ("a lock; a write; b write", ""), ("a lock; b write", "refused"),
+    ("a advisory; a write; b write", "refused"), ("a lock; a write; b read; b write", "refused")])
+def test_the_locks_of_a_nested_transaction(client, bank, caplog, statements, report):
+    """A lock that only protects its own row is as harmless as that of an update."""
+    read = f"select balance from account where id = '{bank.account}'"
+    sql = {"read": read, "lock": f"{read} for update", "advisory": "select pg_advisory_xact_lock(7)", "write": bank.sql(1)}
+    before = bank.servers[1].balance(bank.account)
+    with expect_report(report, "may rely on its locks", caplog), client.transaction(wait=90) as parent:
+        with client.transaction(parent=parent.xid, strict="pedantic") as tx:
+            for server, connection in zip(bank.servers, bank.connections):
+                tx.join(server.name, connection)
+            for statement in statements.split("; "):
+                bank.connections["ab".index(statement[0])].cursor().execute(sql[statement[2:]])
+    assert bank.servers[1].balance(bank.account) == before + (not report)
+
+
+@pytest.mark.parametrize("mode", ["XA", "AT"])
+@pytest.mark.parametrize("stack", [
+    stack for stack in stacks.list_stacks()
+    if stack.server in ("postgresql", "mariadb") and stack.layer.has_hooks and not stacks.is_async(stack.driver)], ids=str)
+def test_a_transaction_that_overwrites_a_later_change(client, bank, caplog, stack, mode):
+    class Credit(int):
+        def __radd__(self, balance):
+            if has_rival:
+                server.run(bank.sql(100))
+            return balance + 1
+
+    async def test(layer):
+        expected = expect_report("refused" * has_rival, "has changed since it was loaded", caplog)
+        if has_rival and stack.server == "mariadb" and stack.layer is stacks.Session:  # at REPEATABLE READ
+            expected = pytest.raises(sqlalchemy.exc.OperationalError, match="Record has changed")
+        with expected:
+            with client.transaction(mode, strict="pedantic", wait=90) as tx:
+                tx.join(server.name, layer.handle)
+                await layer.add(bank.account, Credit())
+
+    server = bank.servers[stack.server == "mariadb"]
+    for has_rival in False, True:
+        before = server.balance(bank.account)
+        stack.run(server, test)
+        assert server.balance(bank.account) == before + (100 if has_rival else 1)
+
+
 def read_balance(engine, account):
     with orm.Session(engine) as session:
         return session.get(Account, account).balance

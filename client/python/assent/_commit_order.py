@@ -14,8 +14,12 @@ NO_ORDER = (
     f"next holder of its locks misses the other writes: {REMEDY}"
 )
 NESTED = (
-    "a joined request or nested transaction() may rely on its locks at {} for a write in another database or service, "
-    f"but the cluster commits them in any order: {REMEDY}"
+    "a joined request or nested transaction() may rely on its locks at {} for a write in another database, but the "
+    f"cluster commits them in any order: {REMEDY}"
+)
+OVER_REQUEST = (
+    "a joined request or nested transaction() may rely on its locks at {} for a write in another service, but the "
+    "cluster commits them in any order: make that service lock its own rows, and then call assent.accept_warnings()"
 )
 EARLY_COMMIT = (
     "the locks of an AT branch at {} end before its requests commit, so their next holder misses those writes: use the "
@@ -40,7 +44,7 @@ class Locks:
         self.has_locked = self.has_written = self.has_brief_lock = False
         self.readers: set[Locks] = set()  # the branches that have read without a lock while this one held locks
         self._order, self._is_mysql, self._has_snapshot = order, is_mysql, has_snapshot
-        self._has_read = self._is_behind_lock = False
+        self._has_read = self._is_behind_lock = self._has_rowless_lock = False
         self._written: set[str] = set()
         self._unwritten: set[frozenset[str]] = set()  # the tables of each locking read, if it writes none of them
 
@@ -53,6 +57,7 @@ class Locks:
         others = [other for other in self._order.branches if other is not self]
         if LOCK.search(text):
             self.has_locked = True
+            self._has_rowless_lock |= not LOCKING_READ.search(text)
             if not is_write and (tables := frozenset(LOCKED_TABLE.findall(text))) and tables.isdisjoint(self._written):
                 self._unwritten.add(tables)
             self.has_brief_lock |= self._is_mysql and SHARED_LOCK.search(text) is not None
@@ -73,6 +78,10 @@ class Locks:
         """In AT, only a write finds out that another transaction holds a row."""
         for tables in self._unwritten:
             report_doubt(UNDECIDED_READ.format(self.resource, " and ".join(sorted(tables))))
+
+    def has_unused_lock(self) -> bool:
+        """Whether it holds a lock that none of its own writes explains."""
+        return self._has_rowless_lock or bool(self._unwritten)
 
     def is_guarding(self, others: Sequence["Locks"]) -> bool:
         """Whether the next holder of its locks would read what one of them writes."""
@@ -113,11 +122,9 @@ class CommitOrder:
         """Return the positions of the branches in the order in which they must commit, and warn if none is safe."""
         for branch in self.branches:
             writes_elsewhere = any(other.has_written and other is not branch for other in self.branches)
-            if is_nested and (
-                branch in self._locks_over_requests
-                or (branch.has_locked and writes_elsewhere)
-                or branch.is_guarding(self.branches)
-            ):
+            if is_nested and branch in self._locks_over_requests:
+                report_doubt(OVER_REQUEST.format(branch.resource))
+            elif is_nested and ((branch.has_unused_lock() and writes_elsewhere) or branch.is_guarding(self.branches)):
                 report_doubt(NESTED.format(branch.resource))
             elif branch.has_brief_lock and (writes_elsewhere or self._has_writing_request):
                 report_doubt(SHARED.format(branch.resource))

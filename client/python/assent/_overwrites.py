@@ -41,6 +41,10 @@ LOST_IN_BLOCK = (
     "a guarded block overwrites a row of {} that has changed since it was loaded: load the row within the block, "
     "with SELECT FOR UPDATE"
 )
+LOST_IN_TRANSACTION = (
+    "a transaction overwrites a row of {} that has changed since it was loaded: load the row within the block, with "
+    "SELECT FOR UPDATE"
+)
 LOST_IN_REQUEST = (
     "a joined request updates a row of {}, which it has read without a lock and which has changed since.  A lock of "
     "the application ends before the caller's commit: load the row with SELECT FOR UPDATE"

@@ -64,10 +64,12 @@ def warn_or_refuse(scope: "Scope | None", message: str, is_due: bool = False) ->
 
     With strict="all", a block fails at its end.  Work that `is_due` to take effect, or has no block, fails at once.
     """
+    if scope is not None and scope.doubts is not None and scope.doubts.is_accepted:
+        return
     if scope is None or not scope.refuses_all:
         warn_once(message)
     elif isinstance(scope, Block) and not scope.is_checked and not is_due:
-        scope.suspect(message, is_certain=True)
+        scope.refusals[message] = None
     else:
         warn_once(message)  # nobody may read the exception of a hook or task
         raise scope.fail(message)
@@ -85,8 +87,8 @@ def report_doubt(message: str) -> None:
 def accept_warnings() -> None:
     """Declare that the work of the enclosing block, joined request, step or callback is correct as it is.
 
-    What strict="pedantic" would refuse then causes neither an error nor a warning.  Inner steps and blocks need their
-    own declaration.
+    Call it first.  What only strict="all" or "pedantic" would refuse then causes neither an error nor a warning.  Inner
+    steps and blocks need their own declaration.
     """
     if (scope := current.get()) is not None and scope.block is not None and scope.block.is_open:
         scope.block.doubts.is_accepted = True
@@ -283,6 +285,7 @@ class Block(Scope):
         self.final_checks: dict[object, Callable[[], None]] = {}  # they run at its end, in any thread
         self.server_checks: dict[object, Callable[[], Awaitable[None]]] = {}  # of connections that are not part of it
         self._suspicions: dict[str, bool] = {}
+        self.refusals: dict[str, None] = {}  # of strict="all", unless the work is accepted
         self._warnings: list[str] = []
         self.outside_write = ""  # what a rollback does not undo
         self.is_write_tolerated = False  # it is that of a thread or of another service
@@ -354,6 +357,8 @@ class Block(Scope):
         for loss, is_certain in list(self._suspicions.items()):
             if is_certain or self.refuses_suspicions:
                 raise Error("CONFLICT", loss)
+        if self.refusals and not self.doubts.is_accepted:
+            raise Error("CONFLICT", f"{next(iter(self.refusals))}.  {ACCEPTANCE}")
         for loss in list(self._suspicions):
             warn_once(f"{loss}.  The block still commits: the strict setting makes this an error")
         for message in self._warnings:

@@ -27,7 +27,7 @@ from ._handler import current_handler
 from ._hook_threads import PendingHooks
 from ._local import Local, is_connector, open_local
 from ._lock_waits import branch_owners
-from ._overwrites import EarlyLoads
+from ._overwrites import LOST_IN_TRANSACTION, EarlyLoads, Overwrites
 from ._psycopg_hooks import check_hidden_cursors
 from ._requests import (
     COMMITTED,
@@ -58,7 +58,7 @@ from ._state import (
     parse_state,
 )
 from ._transport import Transport, quote
-from ._unseen_writes import Tables
+from ._unseen_writes import Tables, list_views
 
 if TYPE_CHECKING:
     from ._steps import Execution
@@ -639,6 +639,8 @@ class AsyncTransaction(BaseTransaction):
         await local.database.mark()
         local.markers = Markers(local.database, local.owner, resource, self._guard_table, self._scope)
         self._tables.watch(local, resource).locks = locks
+        if self._scope.is_pedantic and not self._scope.is_joined:  # it costs a query for each updated object
+            local.watch_overwrites(Overwrites(await list_views(local), LOST_IN_TRANSACTION))
         local.count_driver_writes()
         local.is_working = True
         self._incomplete -= 1
