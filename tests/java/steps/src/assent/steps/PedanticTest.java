@@ -14,6 +14,8 @@ import assent.spring.steps.StepTester;
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
 import com.sun.net.httpserver.HttpServer;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
 import java.net.InetSocketAddress;
 import java.util.HashMap;
 import java.util.List;
@@ -30,6 +32,7 @@ import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.boot.WebApplicationType;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.web.client.RestTemplate;
 
 /** With {@code assent.strict=pedantic}, work that would cause a warning leaves no row, unless it is declared. */
@@ -53,6 +56,7 @@ class PedanticTest {
             checkCompensation();
             checkCallbacksWithoutRecords();
             checkListedKind();
+            checkLostUpdate();
         } finally {
             gateway.stop(0);
         }
@@ -121,6 +125,19 @@ class PedanticTest {
     }
 
     /** {@code assent.refused} need not list it. */
+    /** MariaDB refuses it by itself at REPEATABLE READ. */
+    private void checkLostUpdate() {
+        int account = openAccount(s.database);
+        EntityManager entities = SharedEntityManagerCreator.createSharedEntityManager(
+                s.context.getBean(EntityManagerFactory.class));
+        s.run(true, () -> entities.find(Shop.Account.class, account).balance += 1);
+        assertRefused("a transaction overwrites .*balance|Record has changed", () -> s.run(true, () -> {
+            entities.find(Shop.Account.class, account).balance += 1;
+            Service.connect(s.database).update("update account set balance = balance + 100 where id = ?", account);
+        }));
+        assertEquals(101, readBalance(s.database, account));
+    }
+
     private void checkListedKind() {
         int account = openAccount(s.database);
         assertRefused("addAndFail has thrown", () -> s.stock.addAndFail(account, 1, Way.JDBC));

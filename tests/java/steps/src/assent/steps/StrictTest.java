@@ -103,6 +103,10 @@ class StrictTest {
             }),
             new Situation("a request's lock", DoubtfulWork.LOCKS, "may rely on its locks", 1,
                     (s, a) -> s.call(s, () -> s.run(true, () -> execute(s, a, "a lock; b write")))),
+            new Situation("a request's lock for its own write", null, null, 2,
+                    (s, a) -> s.call(s, () -> s.run(true, () -> execute(s, a, "a lock; b lock; a write; b write")))),
+            new Situation("a request's lock around a read", DoubtfulWork.LOCKS, "may rely on its locks", 2,
+                    (s, a) -> s.call(s, () -> s.run(true, () -> execute(s, a, "a lock; a write; b read; b write")))),
             new Situation("a request's lock around a request", DoubtfulWork.LOCKS, "a write in another service", 1,
                     (s, a) -> s.call(s, () -> s.run(true, () -> {
                         execute(s, a, "a lock");

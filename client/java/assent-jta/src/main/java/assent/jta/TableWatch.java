@@ -95,6 +95,8 @@ final class TableWatch {
     private final Set<String> changedTables = new HashSet<>();
     /** The tables of its simple locking queries. Any other lock counts as {@link UnseenWrites#ANY}. */
     private final Set<String> lockedTables = new HashSet<>();
+    /** Those of them that it has not written since, so that the lock may be meant for another database. */
+    private final Set<String> unusedLocks = new HashSet<>();
     /** In a step: the tables that it has written. */
     private final Map<String, RowCounts> writtenTables = new HashMap<>();
     /** The checksums of the tables that steps of other services have written since it may have taken a snapshot. */
@@ -232,7 +234,15 @@ final class TableWatch {
         hasLocked |= takesLock;
         if (takesLock) {
             Matcher query = SIMPLE_CHANGE.matcher(sql);
-            lockedTables.add(query.matches() ? query.group(1).toLowerCase(Locale.ROOT) : UnseenWrites.ANY);
+            String table = query.matches() ? query.group(1).toLowerCase(Locale.ROOT) : UnseenWrites.ANY;
+            if (lockedTables.add(table)) {
+                unusedLocks.add(table);
+            }
+        } else if (changes && !unusedLocks.isEmpty()) {
+            Matcher target = Jdbc.TARGET.matcher(String.valueOf(sql));
+            if (target.lookingAt()) {
+                unusedLocks.remove(target.group(2).toLowerCase(Locale.ROOT));
+            }
         }
         checkSnapshot(sql, takesLock, isQuery && !changes);
         if (takesLock && sql.contains("pg_try_advisory") && !unseen.listHidden(transaction).isEmpty()) {
@@ -579,7 +589,7 @@ final class TableWatch {
         }
         if (hasBriefLock || hasLocked && !wrote && !session.isPostgresql()) {
             reportLock();
-        } else if (rankLocks() > 0 && writesElsewhere) {
+        } else if (writesElsewhere && !(unusedLocks.isEmpty() && readUnderLocks.isEmpty())) {
             unseen.warn(DoubtfulWork.LOCKS, transaction, "may rely on its locks at " + resource.name() + " for a write in "
                     + "another database, but the cluster commits them in any order. Lock each row in its own database");
         }

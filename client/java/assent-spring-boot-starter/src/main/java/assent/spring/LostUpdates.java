@@ -16,7 +16,7 @@ import org.springframework.orm.jpa.AbstractEntityManagerFactoryBean;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
 
 /**
- * Reports an effect of the guard or a joined request that overwrites another transaction's change of an entity, and an effect
+ * Reports an effect of the guard or a JTA transaction that overwrites another transaction's change of an entity, and an effect
  * that changes one in a persistence unit which does not take part. This class is loaded only if Hibernate is present.
  */
 final class LostUpdates {
@@ -89,7 +89,7 @@ final class LostUpdates {
     /** The steps have a check of their own. */
     private Set<Object> findUnlockedLoads() {
         Set<Object> ofEffect = unlockedLoads.get();
-        if (ofEffect != null || jta == null || !jta.isActive() || !jta.isJoined() || jta.isInStep()) {
+        if (ofEffect != null || jta == null || !jta.isActive() || !(jta.isJoined() || doubts.isPedantic()) || jta.isInStep()) {
             return ofEffect;
         }
         if (jta.getResource(RequestLoads.class) == null) {
@@ -100,9 +100,9 @@ final class LostUpdates {
 
     private void report(String field) {
         if (unlockedLoads.get() == null) {
-            jta.reportListedDoubt(DoubtfulWork.LOCKS, "a joined request overwrites " + field + ", which has changed since the "
-                    + "entity was loaded. Other requests commit only with their callers, which widens that race. Load it with "
-                    + "LockModeType.PESSIMISTIC_WRITE, or give it a @Version");
+            jta.reportListedDoubt(DoubtfulWork.LOCKS, (jta.isJoined() ? "a joined request" : "a transaction") + " overwrites "
+                    + field + ", which has changed since the entity was loaded. Load it with LockModeType.PESSIMISTIC_WRITE, "
+                    + "or give it a @Version");
             return;
         }
         doubts.report(DoubtfulWork.LOCKS, Refusal.IF_LISTED, "an effect of the guard overwrites " + field + ", which has changed "
