@@ -14,6 +14,7 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import assent.client.internal.OwnSql;
 import assent.spring.steps.SagaStep;
 import assent.spring.steps.StepTester;
 import assent.spring.steps.TccStep;
@@ -145,6 +146,17 @@ class HiddenFailuresTest {
             Service.connect(POSTGRESQL).execute("select pg_terminate_backend("
                     + s.jdbc().queryForObject("select pg_backend_pid()", Integer.class) + ", 60000)");
         })));
+    }
+
+    /** The first step on a database inserts a row in this way. */
+    @Test
+    void theSetUpOfTheLibraryIsNoUncoveredWrite() {
+        assertWarns(s, null, () -> s.run(false, () -> OwnSql.OTHER.run(() -> s.jta.runSuspended(() -> {
+            try (Connection connection = s.jdbc().getDataSource().getConnection()) {
+                return connection.createStatement().execute("update account set balance = balance + 1 where id = " + account);
+            }
+        }))));
+        assertEquals(2, readBalance(POSTGRESQL, account));
     }
 
     @Test

@@ -1,6 +1,7 @@
 package assent.spring;
 
 import assent.client.AssentException;
+import assent.client.internal.OwnSql;
 import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
@@ -36,7 +37,10 @@ record SpringFramework(AssentJta jta, String localManager, boolean sideManager, 
 
     @Override
     public WriteRule findAutoCommitRule() {
-        return !hasSpringTransaction() ? null : hasLocalManager() ? this : () -> UncoveredWrite.find(jta).noteCommit();
+        if (!hasSpringTransaction() || !hasLocalManager() && OwnSql.find() != null) { // such as the set-up of a first step
+            return null;
+        }
+        return hasLocalManager() ? this : () -> UncoveredWrite.find(jta).noteCommit();
     }
 
     /** A side manager's transaction that has not used its own database was evidently meant for assent's pools. */
