@@ -20,12 +20,15 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.BitSet;
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
+import java.util.UUID;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.FutureTask;
 import java.util.function.BiConsumer;
+import java.util.function.IntConsumer;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
@@ -119,6 +122,14 @@ class OutboxDoubtsTest extends OutboxFixture {
         public final long discount = 5;
     }
 
+    static final class Booked {
+        final String order = UUID.randomUUID().toString();
+
+        public String getType() {
+            return "booked";
+        }
+    }
+
     record Price(long cents) {
     }
 
@@ -151,6 +162,34 @@ class OutboxDoubtsTest extends OutboxFixture {
             assertEquals(payloads == complete ? "" : "field cents,field discount,name twice,Future has,type id,BitSet has",
                     String.join(",", warnings.stream().map(text -> text.replaceAll(
                             ".*(field \\w+|name twice|Future has|type id|BitSet has).*", "$1")).toList()));
+        }
+    }
+
+    @Test
+    void aPayloadWhoseOnlyGetterHasNoFieldIsExaminedToo() {
+        assertWarning("lacks its field order", OwnPool.class, "bank-a", (pool, outbox) -> commit(new JdbcTransactionManager(pool),
+                () -> outbox.send(url, key, new Booked())));
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aMissedIncrementBesideAMessageIsRefusedUnderJta(boolean sendsFirst) throws Exception {
+        int account = World.openAccount(POSTGRESQL);
+        try (ConfigurableApplicationContext context = StarterTest.start(StarterTest.Bare.class, "assent.nodes=" + World.NODES,
+                "assent.datasources.bank-a.url=" + POSTGRESQL + "?user=assent&password=" + World.PASSWORD,
+                "assent.outbox-resource=bank-a", "assent.refused=empty-effects")) {
+            Outbox outbox = context.getBean(Outbox.class);
+            JdbcTemplate jdbc = new JdbcTemplate(context.getBean(DataSource.class));
+            IntConsumer debit = id -> commit(context.getBean(PlatformTransactionManager.class), () -> {
+                List<Runnable> parts = new ArrayList<>(List.of(() -> outbox.send(url, key, id),
+                        () -> jdbc.update("update account set balance = balance + 1 where id = ?", id)));
+                Collections.rotate(parts, sendsFirst ? 0 : 1);
+                parts.forEach(Runnable::run);
+            });
+            String refusal = assertThrows(RuntimeException.class, () -> debit.accept(-1)).getMessage();
+            assertTrue(refusal.contains("from no row of account"), refusal);
+            debit.accept(account);
+            assertDelivered(account);
         }
     }
 

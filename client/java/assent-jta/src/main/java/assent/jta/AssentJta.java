@@ -269,6 +269,14 @@ public final class AssentJta
         unseenWrites.warn(kind, DoubtPolicy.Refusal.IF_LISTED, reason);
     }
 
+    /** Not part of the API. The outbox has a message that commits with the thread's transaction, if there is one. */
+    public void noteMessage() {
+        GlobalTransaction transaction = currentTransaction();
+        if (transaction != null) {
+            transaction.completion.noteMessage();
+        }
+    }
+
     /** Not part of the API. The check may throw to roll back right before the decision. Returns false without a transaction. */
     public boolean addLastCheck(Runnable check) {
         GlobalTransaction transaction = currentTransaction();

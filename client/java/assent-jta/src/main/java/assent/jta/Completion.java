@@ -68,6 +68,7 @@ final class Completion {
     private boolean begun;
     /** The cluster has confirmed the begin. */
     private boolean known;
+    private boolean hasMessage;
     /** The cluster's response to the decision, or a missing node. */
     private JsonNode decided = MissingNode.getInstance();
     /** Null unless it is the local transaction of a step. */
@@ -100,6 +101,10 @@ final class Completion {
 
     String xid() {
         return xid;
+    }
+
+    void noteMessage() {
+        hasMessage = true;
     }
 
     boolean isNested() {
@@ -201,9 +206,10 @@ final class Completion {
             children.requireVotes();
             vote(writers, readers, late);
             isGlobal = hasGlobalWork(writers);
-            for (Branch branch : isGlobal ? branches : List.<Branch>of()) {
+            for (Branch branch : isGlobal || hasMessage ? branches : List.<Branch>of()) {
                 if (branch.lease != null) {
-                    branch.lease.tables().increments.report(jta.doubtPolicy(), DoubtfulWork.EMPTY_ACTIONS);
+                    branch.lease.tables().increments.report(jta.doubtPolicy(),
+                            isGlobal ? DoubtfulWork.EMPTY_ACTIONS : DoubtfulWork.EMPTY_EFFECTS);
                 }
             }
             if (needsTwoPhases(writers) && !isDeferred()) {

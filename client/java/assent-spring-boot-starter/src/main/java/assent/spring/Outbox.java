@@ -121,6 +121,9 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
         hooks.watchLocks(key, jta);
         checkOrder(hooks, key);
         hooks.scheduleLastStep(jta);
+        if (jta != null) {
+            jta.noteMessage();
+        }
         return xid;
     }
 
@@ -144,7 +147,8 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     private void checkTransaction(AssentJta jta) {
         if (!TransactionSynchronizationManager.isActualTransactionActive()
                 || !TransactionSynchronizationManager.isSynchronizationActive()) {
-            throw new IllegalTransactionStateException("Outbox.send() needs a transaction: call it within @Transactional");
+            throw new IllegalTransactionStateException("Outbox.send() needs a transaction: call it within @Transactional. "
+                    + "A @TransactionalEventListener has one only in the phase BEFORE_COMMIT");
         }
         if (TransactionSynchronizationManager.isCurrentTransactionReadOnly()) {
             throw new IllegalTransactionStateException("Outbox.send() writes a row, but the transaction is read-only");

@@ -117,7 +117,9 @@ final class PayloadCheck {
         elements.stream().limit(Math.max(0, OBJECTS_MAX - parts.size())).filter(Objects::nonNull).forEach(parts::add);
         List<Member> members = part instanceof JsonNode ? List.of() : MEMBERS.get(part.getClass());
         boolean lacksSerializer = extendsCollection(part.getClass()) || json.equals("{}")
-                || members.stream().anyMatch(member -> names.contains(member.name));
+                || members.stream().anyMatch(member -> names.contains(member.name))
+                || !members.isEmpty() && Arrays.stream(BeanUtils.getPropertyDescriptors(part.getClass()))
+                        .anyMatch(property -> names.contains(property.getName()));
         for (Member member : lacksSerializer ? members : List.<Member>of()) {
             Object value = ReflectionUtils.getField(member.field, part);
             if (value != null && names.contains(member.name)) {
