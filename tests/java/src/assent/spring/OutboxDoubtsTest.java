@@ -177,7 +177,7 @@ class OutboxDoubtsTest extends OutboxFixture {
         int account = World.openAccount(POSTGRESQL);
         try (ConfigurableApplicationContext context = StarterTest.start(StarterTest.Bare.class, "assent.nodes=" + World.NODES,
                 "assent.datasources.bank-a.url=" + POSTGRESQL + "?user=assent&password=" + World.PASSWORD,
-                "assent.outbox-resource=bank-a", "assent.refused=empty-effects")) {
+                "assent.outbox-resource=bank-a", "assent.strict=pedantic")) {
             Outbox outbox = context.getBean(Outbox.class);
             JdbcTemplate jdbc = new JdbcTemplate(context.getBean(DataSource.class));
             IntConsumer debit = id -> commit(context.getBean(PlatformTransactionManager.class), () -> {

@@ -206,10 +206,11 @@ final class Completion {
             children.requireVotes();
             vote(writers, readers, late);
             isGlobal = hasGlobalWork(writers);
-            for (Branch branch : isGlobal || hasMessage ? branches : List.<Branch>of()) {
-                if (branch.lease != null) {
-                    branch.lease.tables().increments.report(jta.doubtPolicy(),
-                            isGlobal ? DoubtfulWork.EMPTY_ACTIONS : DoubtfulWork.EMPTY_EFFECTS);
+            for (Branch branch : branches) {
+                if (branch.lease != null && isGlobal) {
+                    branch.lease.tables().increments.report(jta.doubtPolicy(), DoubtfulWork.EMPTY_ACTIONS);
+                } else if (branch.lease != null && hasMessage) {
+                    branch.lease.tables().increments.doubtCommit(jta.doubtPolicy(), DoubtfulWork.EMPTY_EFFECTS);
                 }
             }
             if (needsTwoPhases(writers) && !isDeferred()) {

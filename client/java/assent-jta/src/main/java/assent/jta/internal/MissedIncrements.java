@@ -12,6 +12,10 @@ import java.util.regex.Pattern;
 public final class MissedIncrements {
     /** Its groups are the column and the sign. */
     public static final Pattern INCREMENT = Pattern.compile("\\b(\\w++)[`\"]?\\s*=\\s*\\(?(?:\\w+\\.)?[`\"]?\\1[`\"]?\\s*([-+])");
+    private static final String FAILED = "an update that adds to or subtracts from a row of %s has failed, but the other work "
+            + "commits. Let its exception pass, unless the update was repeated";
+    private static final String MISSED = "an update has added to or subtracted from no row of %s, but the other work commits. "
+            + "Check the number of rows, and throw";
 
     private final Set<String> tables = new TreeSet<>();
     private final Set<String> failed = new TreeSet<>();
@@ -41,9 +45,13 @@ public final class MissedIncrements {
 
     /** Call it if other work commits. Throws if that is to be refused. */
     public void report(DoubtPolicy doubts, DoubtfulWork kind) {
-        failed.forEach(table -> doubts.doubtCommit(kind, "an update that adds to or subtracts from a row of "
-                + table + " has failed, but the other work commits. Let its exception pass, unless the update was repeated"));
-        tables.forEach(table -> doubts.report(kind, DoubtPolicy.Refusal.IF_LISTED, "an update has added to or subtracted from "
-                + "no row of " + table + ", but the other work commits. Check the number of rows, and throw"));
+        failed.forEach(table -> doubts.doubtCommit(kind, FAILED.formatted(table)));
+        tables.forEach(table -> doubts.report(kind, DoubtPolicy.Refusal.IF_LISTED, MISSED.formatted(table)));
+    }
+
+    /** The same where only {@code assent.strict=pedantic} may refuse it. */
+    public void doubtCommit(DoubtPolicy doubts, DoubtfulWork kind) {
+        failed.forEach(table -> doubts.doubtCommit(kind, FAILED.formatted(table)));
+        tables.forEach(table -> doubts.doubtCommit(kind, MISSED.formatted(table)));
     }
 }
