@@ -201,9 +201,11 @@ class AsyncGuard(BaseGuard):
                     # Without a handler, a test may be repeating the call with the same object.
                     is_second = request._response.first_blocks.get((self._table, source), self) is handler
                     if is_second and (outer is None or not outer.is_deliberate):
-                        if (scope := current.get()) and scope.refuses_all:  # or a repetition would succeed
-                            block.stop_branch()
-                        warn_or_refuse(scope, SECOND_BLOCK, is_due=True)
+                        try:
+                            warn_or_refuse(current.get(), SECOND_BLOCK, is_due=True)
+                        except Error:
+                            block.stop_branch()  # or a repetition would succeed
+                            raise
                 if verdict not in REFUSALS:
                     opened = local.database.connection if is_connector(connection) else connection
                     admitted = dataclasses.replace(call, first=verdict == "RUN", connection=opened)
