@@ -21,7 +21,7 @@ import logging
 import sys
 import threading
 import traceback
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from types import ModuleType
 from typing import TYPE_CHECKING, Literal
 
@@ -104,8 +104,8 @@ class Doubts:
 
     def add(self, message: str) -> None:
         self._messages[message] = None
-        if self._has_ended:
-            self.log()
+        if self._has_ended and not self.is_accepted:
+            warn_once(message)
 
     def log(self) -> None:
         self._has_ended = True
@@ -113,8 +113,11 @@ class Doubts:
             warn_once(message)
 
     def refuse(self) -> None:
-        if self._messages and not self.is_accepted:
-            raise Error("CONFLICT", f"{next(iter(self._messages))}.  {ACCEPTANCE}")
+        self.refuse_first(self._messages)
+
+    def refuse_first(self, messages: Collection[str]) -> None:
+        if messages and not self.is_accepted:
+            raise Error("CONFLICT", f"{next(iter(messages))}.  {ACCEPTANCE}")
 
     @contextlib.contextmanager
     def collect(self) -> Iterator[None]:
@@ -357,8 +360,7 @@ class Block(Scope):
         for loss, is_certain in list(self._suspicions.items()):
             if is_certain or self.refuses_suspicions:
                 raise Error("CONFLICT", loss)
-        if self.refusals and not self.doubts.is_accepted:
-            raise Error("CONFLICT", f"{next(iter(self.refusals))}.  {ACCEPTANCE}")
+        self.doubts.refuse_first(self.refusals)
         for loss in list(self._suspicions):
             warn_once(f"{loss}.  The block still commits: the strict setting makes this an error")
         for message in self._warnings:
