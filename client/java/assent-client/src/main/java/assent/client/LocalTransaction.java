@@ -8,6 +8,7 @@ import assent.client.internal.Warnings;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Map;
+import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 
@@ -15,6 +16,7 @@ import javax.sql.DataSource;
 final class LocalTransaction {
     private static final boolean HAS_SPRING = isPresent("org.springframework.jdbc.datasource.DataSourceUtils")
             && isPresent("org.springframework.context.ApplicationContextInitializer");
+    private static final Pattern STRICT = Pattern.compile("(?i)true|all|pedantic");
 
     /** {@code fenced} says that the transaction can neither be committed early nor commit after the database has ended it. */
     @FunctionalInterface
@@ -84,8 +86,7 @@ final class LocalTransaction {
 
     /** Whether {@code assent.strict} is set, as a system property or in a Spring application. */
     static boolean isStrict() {
-        return System.getProperty("assent.strict", "").matches("(?i)true|all|pedantic")
-                || HAS_SPRING && GuardContext.isStrict();
+        return STRICT.matcher(System.getProperty("assent.strict", "")).matches() || HAS_SPRING && GuardContext.isStrict();
     }
 
     static <T> T runOnConnection(DataSource source, Work<T> work) throws SQLException {

@@ -62,7 +62,7 @@ public final class DoubtPolicy {
     /** For work that a rollback of the thread's transaction undoes. With {@code assent.strict=pedantic}, its commit fails. */
     public void doubtCommit(DoubtfulWork kind, String reason) {
         warn(kind, Refusal.BY_PEDANTIC, reason);
-        if (!intended.contains(kind)) {
+        if (refuses(kind, Refusal.BY_PEDANTIC)) {
             refuseCommitIfPedantic(kind.explain(reason));
         }
     }

@@ -67,11 +67,10 @@ final class Doubts {
 
         @Override
         public void doubtCommit(String reason) {
-            if (!isReviewed(step) && warned.add(describe(step, reason))) {
-                LOG.log(Level.WARNING, "This may be a mistake: {0}", describe(step, reason));
-            }
             if (!isReviewed(step)) {
-                jta.doubtPolicy().refuseCommitIfPedantic(describe(step, reason));
+                String mistake = describe(step, reason);
+                warnOnce(mistake);
+                jta.doubtPolicy().refuseCommitIfPedantic(mistake);
             }
         }
 
@@ -174,7 +173,12 @@ final class Doubts {
             return;
         } else if (jta.doubtPolicy().isPedantic()) {
             throw new AssentException("CONFLICT", mistake + DECLARATION, null);
-        } else if (warned.add(mistake)) {
+        }
+        warnOnce(mistake);
+    }
+
+    private void warnOnce(String mistake) {
+        if (warned.add(mistake)) {
             LOG.log(Level.WARNING, "This may be a mistake: {0}", mistake);
         }
     }

@@ -125,8 +125,9 @@ final class StepRunner {
                     runAfterListeners(() -> checkListeners(doubt::doubtCommit)); // the checks of assent.strict=all are fixed
                     if (storesResult(method)) {
                         runAfterListeners(() -> {
-                            if (method.keepsResult() || !replaced.listRecords().isEmpty()) {
-                                attempt.keepResult(json.encodeResult(method, value, replaced.listRecords()));
+                            Map<String, String> records = replaced.listRecords();
+                            if (method.keepsResult() || !records.isEmpty()) {
+                                attempt.keepResult(json.encodeResult(method, value, records));
                             }
                         });
                     }
