@@ -40,7 +40,7 @@ from assent._scope import warn_once
 
 KEY = "k" * 32
 HEADER = "Assent-Transaction"
-REQUIRED = ["/required/**"]
+REQUIRED = ["/required/**", "optional:/**"]
 KINDS = ["fastapi-psycopg", "fastapi-asyncpg", "fastapi-pymysql", "django-wsgi", "django-asgi"]
 
 
@@ -483,17 +483,19 @@ def test_a_required_path_refuses_a_request_without_a_transaction(caller, service
     assert caller.read_balances() == (75, 125)
 
 
-@pytest.fixture
-def no_required_paths(monkeypatch):
-    monkeypatch.setitem(globals(), "REQUIRED", None)
+@pytest.fixture(params=[(None, "logged"), (["/credits"], "logged"), (["optional:/credits"], "logged"), ([], ""),
+                        (["optional:/credit"], "")], ids=str)
+def report_of_paths(request, monkeypatch):
+    monkeypatch.setitem(globals(), "REQUIRED", request.param[0])
+    return request.param[1]
 
 
 @for_services("fastapi-asyncpg", "django-wsgi")
-def test_without_required_paths_a_route_that_loses_its_transaction_is_logged(no_required_paths, caller, caplog):
-    with stacks.expect_report("", "is called both", caplog), caller.debit():
+def test_a_joined_write_on_a_path_that_is_not_listed_is_logged(report_of_paths, caller, caplog):
+    with stacks.expect_report(report_of_paths, "does not require a transaction", caplog), caller.debit():
         caller.credit()
-    with stacks.expect_report("logged", "is called both", caplog):
-        caller.credit()
+    assert caller.credit().status_code == 200
+    assert caller.read_balances() == (75, 150)
 
 
 @for_services("fastapi-psycopg", "fastapi-pymysql")

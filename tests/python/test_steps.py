@@ -136,7 +136,7 @@ class Shop:
                                       context=[tenant])
             self.declare(self.steps)
             app.add_middleware(assent.fastapi.JoinMiddleware, steps=self.steps, client=assent.AsyncClient(self.nodes),
-                               key=[KEY, "o" * 32], required=["/assent/**"])
+                               key=[KEY, "o" * 32], required=["/assent/**", "optional:/**"])
             yield
 
     @contextlib.contextmanager
@@ -159,7 +159,8 @@ class Shop:
             for name, value in {"ROOT_URLCONF": (django.urls.path("run", view),), "ASSENT_CLIENT": self.client,
                                 "MIDDLEWARE": ["assent.django.JoinMiddleware", "django.middleware.csrf.CsrfViewMiddleware"],
                                 "ASSENT_PROPAGATION_KEY": KEY, "ASSENT_STEPS": [__name__], "ASSENT_SERVICE_URL": self.url,
-                                "ASSENT_STEP_CONTEXT": [f"{__name__}.tenant"], "ASSENT_REQUIRED": ["/assent/**"]}.items():
+                                "ASSENT_STEP_CONTEXT": [f"{__name__}.tenant"],
+                                "ASSENT_REQUIRED": ["/assent/**", "optional:/**"]}.items():
                 patch.setattr(django.conf.settings, name, value, raising=False)
             assent.django._get_steps.cache_clear()
             self.declare(assent.django, using="steps")

@@ -159,7 +159,7 @@ def test_a_success_without_a_write_on_a_required_path(caller, service, settings,
     settings.strict, service.then = "all", read
     with expect_report("", "has changed no row", caplog), caller.client.transaction(wait=90):
         caller.http.post("/hook")
-    monkeypatch.setattr(_propagation.RequiredPaths, "match", lambda *_: True)
+    monkeypatch.setattr(_propagation.RequiredPaths, "match", lambda *_, **__: True)
     for settings.strict, is_declared, report in MODES:
         settings.policy = "allow" if is_declared else "warn"
         with expect_report(report, "has changed no row", caplog), caller.client.transaction(wait=90):
@@ -182,7 +182,7 @@ def test_a_write_beside_a_reading_session_is_a_change(caller, service, monkeypat
                 writer.execute(sqlalchemy.text(UPDATE.format(caller.account)))
 
     service.then = write
-    monkeypatch.setattr(_propagation.RequiredPaths, "match", lambda *_: True)
+    monkeypatch.setattr(_propagation.RequiredPaths, "match", lambda *_, **__: True)
     with expect_report("", "has changed no row", caplog), caller.client.transaction(wait=90):
         caller.http.post("/hook")
     assert caller.read_balances() == (100, 101)

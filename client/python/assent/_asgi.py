@@ -33,7 +33,7 @@ from ._unseen_writes import Policy, check_policy
 
 CALLBACK_THREADS = 40
 EXCEPTION_HANDLERS = "starlette.exception_handlers"
-JOINED = "assent.joined"  # in an ASGI scope
+JOINED = "assent.joined"  # in an ASGI scope: for each middleware that the request has passed, whether it lists the path
 
 
 def read_request(scope: Scope, body: bytes, **fields: Any) -> Request:
@@ -157,7 +157,8 @@ class JoinMiddleware:
         steps    the declared steps of this service, whose callbacks it then serves
         client   a `Client` for synchronous engines, an `AsyncClient` for the others; by default from the environment
         key      the secret that the services share; by default ASSENT_PROPAGATION_KEY
-        required the paths that refuse a request without a transaction, such as "/credit" or "/stock/**"
+        required the paths that refuse a request without a transaction, such as "/credit" or "/stock/**".
+                 "optional:/orders" declares that a path is also called without one
         strict   refuse a write by a thread that a joined request has started without its context.
                  "all" and "pedantic" also refuse work that otherwise causes a warning
         unseen_writes  "warn", "refuse" or "allow" work that may miss a write
@@ -205,13 +206,7 @@ class JoinMiddleware:
             await self._app(scope, receive, send)
             return
         previous, of_call, headers = current.get(), get_handler_scope(), Headers(scope=scope)
-
-        async def send_and_record(message: Message) -> None:
-            if 200 <= message.get("status", 0) < 300:
-                route = getattr(scope.get("route"), "path", None)
-                self._required.record_success(scope["method"], route, TRANSACTION_HEADER in headers)
-            await send(message)
-
+        path = scope["path"], scope.get("root_path", "")
         current.set(RequestScope())
         try:
             if self._steps is not None and (found := PATH.search(scope["path"])):
@@ -220,19 +215,20 @@ class JoinMiddleware:
                 else:
                     await self._serve_callback(scope, receive, send, self._steps, found[1])
             elif JOINED in scope:  # by the application on which this one is mounted
+                scope[JOINED].append(self._required.match(*path, or_optional=True))
                 current.set(previous)
                 await self._app(scope, receive, send)
             elif TRANSACTION_HEADER in headers:
-                scope[JOINED] = True
+                scope[JOINED] = [self._required.match(*path, or_optional=True)]
                 async with self._admission:
                     with contextlib.ExitStack() as stack:
-                        await self._serve_joined(scope, receive, send_and_record, stack)
-            elif self._required.match(scope["path"], scope.get("root_path", "")):
+                        await self._serve_joined(scope, receive, send, stack)
+            elif self._required.match(*path):
                 refusal = self._required.report_refusal()
                 await PlainTextResponse(refusal, 400, {REFUSAL_HEADER: refusal})(scope, receive, send)
             else:
                 current.set(of_call or current.get())  # the first includes the outer middleware
-                await serve_alone(self._app, scope, receive, send_and_record)
+                await serve_alone(self._app, scope, receive, send)
         finally:
             current.set(previous)
 
@@ -281,7 +277,7 @@ class JoinMiddleware:
             start: Message = next((message for message in messages if "status" in message), {"status": 500})
             location = Headers(raw=list(start.get("headers", ()))).get("location", "")
             route = getattr(scope.get("route"), "path", "without a route" if "endpoint" in scope else "")
-            await self._run(joined.finish(start["status"], location, route, is_required))
+            await self._run(joined.finish(start["status"], location, route, is_required, any(scope[JOINED])))
 
         try:
             try:

@@ -71,6 +71,10 @@ NO_HANDLER = (
     "a joined request has reached no handler but reports success, so its caller commits alone: check the caller's "
     "path and credentials, and let it pass a cache of responses, whose work may have been rolled back"
 )
+UNLISTED = (
+    "the joined request {} writes, but its path does not require a transaction, so a request that loses its header "
+    'commits by itself: list the path in `required` or ASSENT_REQUIRED, after "optional:" if it is also called alone'
+)
 REPEATED = (
     "this request has been delivered before, so an HTTP client or proxy has probably retried it, as after a 503 or a "
     "timeout: turn that off, and repeat the caller's transaction instead.  A service that passes its own request's "
@@ -207,10 +211,10 @@ class JoinedRequest:
             return
         self.tx._tables.report(message.format(f"{self._request.method} {route}"), may_refuse=False)
 
-    async def finish(self, status: int, location: str, route: str, is_required: bool) -> None:
+    async def finish(self, status: int, location: str, route: str, is_required: bool, is_listed: bool) -> None:
         """Vote for a successful response, and roll back for any other.  Raises Refused if the vote fails.
 
-        `route` is empty if the request has reached no handler.
+        `route` is empty if the request has reached no handler.  A listed path is required or declared optional.
         """
         assert self.tx is not None
         is_success = 200 <= status < 300 or status == NOT_MODIFIED
@@ -252,6 +256,8 @@ class JoinedRequest:
             raise self._refuse("cannot vote for the commit", error, 500) from error
         self.headers[VOTE_HEADER] = f"{self.tx.xid}=commit"
         self.headers |= self.tx._tables.format_header(is_response=True)
+        if TABLES_HEADER in self.headers and not is_listed:  # a step refuses a request without a transaction itself
+            warn_once(UNLISTED.format(f"{self._request.method} {route}"))
         if any(effect.kind == "step" for effect in self.tx._scope.effects[-1]):
             self.headers[STEP_HEADER] = "true"
         if write := self.tx._scope.outside_write:

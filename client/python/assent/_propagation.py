@@ -4,7 +4,7 @@ import hashlib
 import hmac
 import os
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 from urllib.parse import parse_qsl, quote, unquote, unquote_to_bytes, urlsplit
 
@@ -28,7 +28,9 @@ FORMAT = re.compile(
     r"(xid=(xa-[0-9a-f]{32}),parent=([A-Za-z0-9._~%-]{1,384}),incarnation=([0-9a-v]{16}|),timeoutMs=([1-9][0-9]{0,8}))"
     r",v1=([0-9a-f]{64})"
 )
-REQUIRED_PATH = re.compile(r"(?!.*/\.[*+])/[^?\\\[\]^|]*")  # a query or a regular expression would never match
+OPTIONAL = "optional:"
+# A query or a regular expression would never match.
+REQUIRED = re.compile(rf"(?:{OPTIONAL})?(?!.*/\.[*+])/[^?\\\[\]^|]*")
 # As in the routes of FastAPI and Django.
 PARAMETER = re.compile(r"\{[^/}]*\}|<[^/>]*>")
 PATH_PARAMETER = re.compile(r"\{\w+:path\}|<path:\w+>")
@@ -66,15 +68,17 @@ class RequiredPaths:
     REFUSAL = f"this path requires a transaction, but the request has no {TRANSACTION_HEADER} header"
 
     def __init__(self, patterns: Sequence[str] | None) -> None:
-        """With None, the application has not considered them."""
-        self._uses: dict[tuple[str, str], bool] | None = (
-            {} if patterns is None else None
-        )  # whether the first has joined
-        paths = list(patterns or ())
-        if isinstance(patterns, str) or not all(isinstance(one, str) and REQUIRED_PATH.fullmatch(one) for one in paths):
+        """An empty list declares all paths optional.  With None, the application has not considered them."""
+        entries = [] if patterns is None else list(patterns) or [f"{OPTIONAL}/**"]
+        if isinstance(patterns, str) or not all(isinstance(one, str) and REQUIRED.fullmatch(one) for one in entries):
             raise ValueError(f"the required paths must be a list such as ['/credit', '/stock/**'], not {patterns!r}")
-        globs = [PARAMETER.sub("*", PATH_PARAMETER.sub("**", one)) for one in {*paths, *map(unquote, paths)}]
-        self._patterns = [re.compile("".join(map(self._translate, self._split(one)))) for one in globs]
+        self._required = self._compile(one for one in entries if not one.startswith(OPTIONAL))
+        self._listed = self._compile(one.removeprefix(OPTIONAL) for one in entries)
+
+    @classmethod
+    def _compile(cls, paths: Iterable[str]) -> list[re.Pattern[str]]:
+        globs = {PARAMETER.sub("*", PATH_PARAMETER.sub("**", form)) for one in paths for form in (one, unquote(one))}
+        return [re.compile("".join(map(cls._translate, cls._split(one)))) for one in globs]
 
     @staticmethod
     def _split(path: str) -> list[str]:
@@ -84,16 +88,6 @@ class RequiredPaths:
     def _translate(segment: str) -> str:
         return "(?:/[^/]+)*" if segment == "**" else "/" + "[^/]*".join(map(re.escape, re.split(r"\*+", segment)))
 
-    def record_success(self, method: str, route: str | None, is_joined: bool) -> None:
-        """A request that has lost its transaction, in any client or thread, can only be told by the route's others."""
-        if self._uses is None or route is None or method not in ("POST", "PUT", "PATCH", "DELETE"):
-            return
-        if self._uses.setdefault((method, route), is_joined) != is_joined:
-            warn_once(
-                f"{method} {route} is called both in a transaction and without one, whose work no rollback undoes: "
-                "list the paths that require a transaction, or give an empty list, in `required` or ASSENT_REQUIRED"
-            )
-
     def report_refusal(self) -> str:
         """A client that is not intercepted may ignore the response.  Return its text."""
         warn_once(
@@ -102,11 +96,12 @@ class RequiredPaths:
         )
         return self.REFUSAL
 
-    def match(self, path: str, prefix: str) -> bool:
+    def match(self, path: str, prefix: str, or_optional: bool = False) -> bool:
         """`path` is decoded.  It counts with and without the prefix under which the application is published."""
-        forms = {path, path.removeprefix(prefix), prefix + path} if self._patterns else ()
+        patterns = self._listed if or_optional else self._required
+        forms = {path, path.removeprefix(prefix), prefix + path} if patterns else ()
         texts = ["".join(f"/{segment}" for segment in self._split(form)) for form in forms]
-        return any(pattern.fullmatch(text) for pattern in self._patterns for text in texts)
+        return any(pattern.fullmatch(text) for pattern in patterns for text in texts)
 
 
 def sign(key: bytes, fields: str, method: str, target: str) -> str:

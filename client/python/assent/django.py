@@ -306,19 +306,16 @@ class JoinMiddleware:
         scope = get_handler_scope() or Scope(current.get())
         scope.occupies_worker = not hasattr(request, "scope")  # with ASGI, each request has a thread of its own
         with enter_scope(scope):
-            response = self._serve(request)
-        if 200 <= response.status_code < 300 and request.resolver_match is not None:
-            route = f"/{request.resolver_match.route}"
-            self._required.record_success(request.method, route, TRANSACTION_HEADER in request.headers)
-        return response
+            return self._serve(request)
 
     def _serve(self, request: HttpRequest) -> Any:
-        is_required = self._required.match(request.path_info, request.META.get("SCRIPT_NAME", ""))
+        path = request.path_info, request.META.get("SCRIPT_NAME", "")
+        is_required = self._required.match(*path)
         if TRANSACTION_HEADER in request.headers:
             watch_shutdown()  # the program may have imported uvicorn after it built the application
             is_admitted = self._admission is not None and self._admission.acquire(timeout=ADMISSION_SECONDS)
             try:
-                return self._serve_joined(request, is_required)
+                return self._serve_joined(request, is_required, self._required.match(*path, or_optional=True))
             finally:
                 if self._admission is not None and is_admitted:
                     self._admission.release()
@@ -328,7 +325,7 @@ class JoinMiddleware:
             return response
         return self._get_response(request)
 
-    def _serve_joined(self, request: HttpRequest, is_required: bool) -> Any:
+    def _serve_joined(self, request: HttpRequest, is_required: bool, is_listed: bool) -> Any:
         joined = JoinedRequest(
             self._client, self._keys, _convert_request(request, b""), self._unseen_writes, self._is_strict
         )
@@ -340,7 +337,7 @@ class JoinMiddleware:
                     response.streaming_content = list(response)
                 route = "" if request.resolver_match is None else f"/{request.resolver_match.route}"
                 status = 303 if response.status_code == 302 and hasattr(response, SUCCESS) else response.status_code
-                run(joined.finish(status, response.get("Location", ""), route, is_required))
+                run(joined.finish(status, response.get("Location", ""), route, is_required, is_listed))
             except BaseException as error:
                 if not (isinstance(error, Refused) and joined.headers):  # or it has ended
                     run(joined.roll_back(error))

@@ -17,6 +17,7 @@ import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.util.List;
 import java.util.Set;
+import java.util.function.Function;
 import org.junit.jupiter.api.Test;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.PlatformTransactionManager;
@@ -26,7 +27,8 @@ import org.springframework.web.client.RestTemplate;
 /** Requests that report success, or are ignored, although the work that their caller expects has not been done. */
 class RequiredPathsTest {
     private static Service start(String required) {
-        return new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.propagation.required=" + required);
+        return new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.propagation.required=" + required,
+                "assent.datasource-resource=bank-a");
     }
 
     private static int post(String url) throws Exception {
@@ -48,8 +50,26 @@ class RequiredPathsTest {
     }
 
     @Test
+    void aJoinedWriteOnAPathThatIsNotListedIsReported() {
+        for (String entries : List.of("", "/runs/*", "optional:/runs/*", "optional:/run/*", "optional:/**,/run/*")) {
+            try (Service s = start(entries)) {
+                int account = Service.openAccount(POSTGRESQL);
+                Code credit = () -> s.jdbc().update("update account set balance = balance + 1 where id = ?", account);
+                Function<Code, Integer> countWarnings = work -> collectWarnings("assent.spring", "A joined request to {0} writes",
+                        () -> s.run(true, () -> s.call(s, work))).size();
+                assertEquals(0, countWarnings.apply(() -> { }));
+                assertEquals(0, countWarnings.apply(() -> s.stock.take(account, 1, Way.JDBC)));
+                assertEquals(entries.endsWith("/run/*") ? 0 : 1, countWarnings.apply(credit), entries);
+                assertEquals(0, countWarnings.apply(credit));
+                int status = entries.endsWith(",/run/*") ? 400 : 200;
+                s.run(true, () -> assertEquals(status, post(s.url + "/run/" + store(() -> { }))));
+            }
+        }
+    }
+
+    @Test
     void aRollbackAfterARequestOfAPlainClientIsReported() {
-        try (Service s = start("/other")) {
+        try (Service s = start("optional:/**")) {
             int account = Service.openAccount(POSTGRESQL);
             Code credit = () -> s.jdbc().update("update account set balance = balance + 1 where id = ?", account);
             for (Code plain : List.<Code>of(() -> post(s.url + "/run/" + store(credit)),
@@ -66,7 +86,7 @@ class RequiredPathsTest {
 
     @Test
     void aChangeThatAReadOnlyMethodOfAPostDropsIsReported() {
-        try (Service s = start("/other")) {
+        try (Service s = start("optional:/**")) {
             s.jta.setIntendedWork(Set.of());
             int account = Service.openAccount(POSTGRESQL);
             EntityManager entities = SharedEntityManagerCreator.createSharedEntityManager(
@@ -83,7 +103,7 @@ class RequiredPathsTest {
 
     @Test
     void aSuccessAfterARedirectOrAnExceptionIsReported() {
-        try (Service s = start("/other")) {
+        try (Service s = start("optional:/**")) {
             s.jta.setIntendedWork(Set.of());
             int account = Service.openAccount(POSTGRESQL);
             RepetitionChecks http = new RepetitionChecks(s, s, true);

@@ -395,7 +395,8 @@ class StepsTest {
     /** Apache HttpClient drops the header there. */
     @Test
     void theTargetOfA303RepeatsItsVote() throws Exception {
-        try (Service s = new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.propagation.required=/other")) {
+        try (Service s = new Service(POSTGRESQL, new int[] {Service.findFreePort()},
+                "assent.propagation.required=optional:/**")) {
             int account = openAccount(POSTGRESQL);
             URI uri = new RepetitionChecks(s, s, true).redirect(303, () -> s.stock.take(account, 1, Way.JDBC), () -> { });
             s.run(true, () -> {

@@ -28,7 +28,7 @@ import org.springframework.web.context.request.ServletRequestAttributes;
 /** Ordinary handlers that the coordinator or another service calls. */
 class UnguardedHandlersTest {
     private static Service start() {
-        return new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.propagation.required=/other");
+        return new Service(POSTGRESQL, new int[] {Service.findFreePort()}, "assent.propagation.required=optional:/**");
     }
 
     @Test
@@ -52,7 +52,7 @@ class UnguardedHandlersTest {
     void aGuardedCompensationThatLacksAnEffectOfItsActionIsReported(boolean isPostgresql) throws Exception {
         String database = isPostgresql ? POSTGRESQL : Service.MARIADB;
         int account = openAccount(database);
-        try (Service s = new Service(database, new int[] {Service.findFreePort()}, "assent.propagation.required=/other")) {
+        try (Service s = new Service(database, new int[] {Service.findFreePort()}, "assent.propagation.required=optional:/**")) {
             Map<String, Shop.Code> effects = Map.of("", () -> { }, "sends no request", () -> s.call(s, () -> { }),
                     "no after-commit listener", () -> registerSynchronization(new TransactionSynchronization() {
                         @Override

@@ -34,6 +34,7 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
     private final SpringInternals.Hooks hooks;
     private final RequiredPaths required;
     private final Set<String> warnedRoutes = ConcurrentHashMap.newKeySet();
+    private final Set<String> unlistedRoutes = ConcurrentHashMap.newKeySet();
     private final AtomicBoolean hasRefused = new AtomicBoolean();
 
     JoinFilter(AssentPropagation propagation, RequiredPaths required) {
@@ -68,6 +69,16 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
             LOG.log(Level.WARNING, "A request to {0} has no transaction, so its work commits by itself, even if its sender "
                     + "has one. List the paths that need a transaction in assent.propagation.required",
                     formatHeader(request.getRequestURI()));
+        }
+    }
+
+    /** A step needs no entry, because it refuses a request without a transaction itself. */
+    private void warnOfUnlistedWrite(AssentPropagation.Joined joined, HttpServletRequest request) {
+        String route = Objects.toString(request.getAttribute(PATTERN), "(no route)");
+        if (joined.writtenTables() != null && !required.isListed(request) && unlistedRoutes.add(route)) {
+            LOG.log(Level.WARNING, "A joined request to {0} writes, but its path does not require a transaction, so a request "
+                    + "that loses its header commits by itself. List the path in assent.propagation.required, after "
+                    + "\"optional:\" if it is also called alone", route);
         }
     }
 
@@ -108,6 +119,7 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
                 joined.rollBack();
                 setVote(joined, response);
             }
+            warnOfUnlistedWrite(joined, request);
             buffer.send();
         } catch (JoinException e) {
             if (joined != null || e.getCause() != null) { // anybody could fill the log with the others

@@ -4,6 +4,7 @@ import assent.client.internal.Warnings;
 import jakarta.servlet.http.HttpServletRequest;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
+import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
@@ -12,47 +13,62 @@ import org.springframework.util.StringUtils;
 
 /** The paths that accept a request only within its caller's transaction: {@code assent.propagation.required}. */
 final class RequiredPaths {
+    private static final String OPTIONAL = "optional:";
+
     private final AntPathMatcher matcher = new AntPathMatcher();
     private final List<String> patterns;
+    /** The paths that are declared to be called without a transaction too. They never weaken the others. */
+    private final List<String> optionalPatterns;
 
     RequiredPaths(List<String> entries) {
         for (String entry : entries) {
-            if (!entry.matches("(?!.*/\\.[*+])/[^{}?\\\\\\[\\]^|]*")) { // it would never match, and so protect nothing
+            if (!entry.matches("(?:" + OPTIONAL + ")?(?!.*/\\.[*+])/[^{}?\\\\\\[\\]^|]*")) { // it would never match
                 throw new IllegalArgumentException("assent.propagation.required: '" + entry + "' is not a path such as /credit "
                         + "or /accounts/*/credit, in which * matches within a segment and ** any number of segments");
             }
         }
-        this.patterns = entries.stream()
-                .flatMap(entry -> Stream.of(normalize(entry, segment -> segment), normalize(entry, RequiredPaths::decode)))
+        patterns = listPatterns(entries.stream().filter(entry -> !entry.startsWith(OPTIONAL)));
+        optionalPatterns = listPatterns(entries.stream().filter(entry -> entry.startsWith(OPTIONAL))
+                .map(entry -> entry.substring(OPTIONAL.length())));
+    }
+
+    private static List<String> listPatterns(Stream<String> paths) {
+        return paths.flatMap(path -> Stream.of(normalize(path, segment -> segment), normalize(path, RequiredPaths::decode)))
                 .distinct().toList();
     }
 
     boolean isEmpty() {
-        return patterns.isEmpty();
+        return patterns.isEmpty() && optionalPatterns.isEmpty();
+    }
+
+    /** Whether the path is required, or declared optional. */
+    boolean isListed(HttpServletRequest request) {
+        return matches(request) || matches(request, optionalPatterns);
+    }
+
+    boolean matches(HttpServletRequest request) {
+        return matches(request, patterns);
     }
 
     /**
      * The container chooses the servlet by the path after resolving dot segments, and Spring chooses the handler by the path as
      * it was sent, below that of its servlet. Each of these counts.
      */
-    boolean matches(HttpServletRequest request) {
-        if (patterns.isEmpty()) {
+    private boolean matches(HttpServletRequest request, List<String> listed) {
+        if (listed.isEmpty()) {
             return false;
         }
         String below = request.getPathInfo() == null ? "" : request.getPathInfo();
         String sent = normalize(request.getRequestURI(), RequiredPaths::decode);
         String routed = removePrefix(sent, normalize(request.getContextPath(), RequiredPaths::decode));
-        boolean isRequired = Stream.of(routed, below.isEmpty() ? routed : removePrefix(routed, request.getServletPath()),
-                        normalize(request.getServletPath() + below, segment -> segment)).distinct().anyMatch(this::isListed);
-        if (!isRequired && !sent.equals(routed) && isListed(sent)) { // a route may repeat the context path
+        Predicate<String> isListed = path -> listed.stream().anyMatch(pattern -> matcher.match(pattern, path));
+        boolean isMatch = Stream.of(routed, below.isEmpty() ? routed : removePrefix(routed, request.getServletPath()),
+                        normalize(request.getServletPath() + below, segment -> segment)).distinct().anyMatch(isListed);
+        if (!isMatch && !sent.equals(routed) && isListed.test(sent)) { // a route may repeat the context path
             Warnings.SPRING.logOnce("An entry of assent.propagation.required seems to include the context path {0}, and so "
                     + "protects nothing. Remove that prefix", request.getContextPath());
         }
-        return isRequired;
-    }
-
-    private boolean isListed(String path) {
-        return patterns.stream().anyMatch(pattern -> matcher.match(pattern, path));
+        return isMatch;
     }
 
     /** Without empty segments, and so without a trailing slash. */
