@@ -484,18 +484,26 @@ def test_a_required_path_refuses_a_request_without_a_transaction(caller, service
 
 
 @pytest.fixture(params=[(None, "logged"), (["/credits"], "logged"), (["optional:/credits"], "logged"), ([], ""),
-                        (["optional:/credit"], "")], ids=str)
+                        (["optional:/credit", "optional:/hook"], "")], ids=str)
 def report_of_paths(request, monkeypatch):
     monkeypatch.setitem(globals(), "REQUIRED", request.param[0])
     return request.param[1]
 
 
 @for_services("fastapi-asyncpg", "django-wsgi")
-def test_a_joined_write_on_a_path_that_is_not_listed_is_logged(report_of_paths, caller, caplog):
+def test_a_changing_request_to_a_path_that_is_not_listed_is_logged(report_of_paths, caller, service, caplog):
     with stacks.expect_report(report_of_paths, "does not require a transaction", caplog), caller.debit():
         caller.credit()
-    assert caller.credit().status_code == 200
+    with stacks.expect_report(report_of_paths, "has no transaction", caplog):
+        assert caller.credit().status_code == 200
     assert caller.read_balances() == (75, 150)
+    service.then = lambda _: None
+    for method, report in ("POST", report_of_paths), ("GET", ""):
+        with stacks.expect_report(report, "without a write or a step", caplog), caller.client.transaction():
+            caller.http.request(method, "/hook")
+    for method, headers in ("GET", {}), ("POST", {"Assent-Op": "action"}):
+        with stacks.expect_report("", "has no transaction", caplog):
+            assert caller.http.request(method, "/hook", headers=headers).status_code == 200
 
 
 @for_services("fastapi-psycopg", "fastapi-pymysql")

@@ -33,6 +33,7 @@ from ._unseen_writes import Policy, check_policy
 
 CALLBACK_THREADS = 40
 EXCEPTION_HANDLERS = "starlette.exception_handlers"
+INNERMOST = "assent.innermost"  # in an ASGI scope: the last middleware that a request without a transaction has passed
 JOINED = "assent.joined"  # in an ASGI scope: for each middleware that the request has passed, whether it lists the path
 
 
@@ -158,7 +159,7 @@ class JoinMiddleware:
         client   a `Client` for synchronous engines, an `AsyncClient` for the others; by default from the environment
         key      the secret that the services share; by default ASSENT_PROPAGATION_KEY
         required the paths that refuse a request without a transaction, such as "/credit" or "/stock/**".
-                 "optional:/orders" declares that a path is also called without one
+                 "optional:/orders" declares that a path needs none
         strict   refuse a write by a thread that a joined request has started without its context.
                  "all" and "pedantic" also refuse work that otherwise causes a warning
         unseen_writes  "warn", "refuse" or "allow" work that may miss a write
@@ -207,6 +208,12 @@ class JoinMiddleware:
             return
         previous, of_call, headers = current.get(), get_handler_scope(), Headers(scope=scope)
         path = scope["path"], scope.get("root_path", "")
+
+        async def check_and_send(message: Message) -> None:
+            if self._engines and 200 <= message.get("status", 0) < 400 and scope[INNERMOST] is self:
+                self._required.check_success(scope["method"], getattr(scope.get("route"), "path", None), path, headers)
+            await send(message)
+
         current.set(RequestScope())
         try:
             if self._steps is not None and (found := PATH.search(scope["path"])):
@@ -228,7 +235,8 @@ class JoinMiddleware:
                 await PlainTextResponse(refusal, 400, {REFUSAL_HEADER: refusal})(scope, receive, send)
             else:
                 current.set(of_call or current.get())  # the first includes the outer middleware
-                await serve_alone(self._app, scope, receive, send)
+                scope[INNERMOST] = self
+                await serve_alone(self._app, scope, receive, check_and_send)
         finally:
             current.set(previous)
 

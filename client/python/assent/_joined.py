@@ -25,6 +25,7 @@ from ._lock_waits import LockWatch
 from ._overwrites import LOST_IN_REQUEST, Overwrites
 from ._propagation import (
     KEEPS_METHOD,
+    LIST_PATH,
     NOT_FOUND,
     NOT_MODIFIED,
     OUTSIDE_HEADER,
@@ -73,7 +74,11 @@ NO_HANDLER = (
 )
 UNLISTED = (
     "the joined request {} writes, but its path does not require a transaction, so a request that loses its header "
-    'commits by itself: list the path in `required` or ASSENT_REQUIRED, after "optional:" if it is also called alone'
+    f"commits by itself: {LIST_PATH}"
+)
+IDLE = (
+    "the joined request {} reports success without a write or a step, so its caller commits alone: decline with an "
+    'error status.  If it is a lookup, list its path after "optional:" in `required` or ASSENT_REQUIRED'
 )
 REPEATED = (
     "this request has been delivered before, so an HTTP client or proxy has probably retried it, as after a 503 or a "
@@ -191,7 +196,7 @@ class JoinedRequest:
             for _, resource, local in tx._members
         )
 
-    def _check_work(self, route: str, is_required: bool) -> None:
+    def _check_work(self, route: str, is_required: bool, is_listed: bool) -> None:
         """A lookup may be a POST, but its path has no reason to require a transaction."""
         assert self.tx is not None
         scope, members = self.tx._scope, [member.local for member in self.tx._members]
@@ -202,12 +207,15 @@ class JoinedRequest:
         has_later_work = any(local.has_hooks() or local.before_commit for local in members)
         if scope.has_invalid_form or any(one.kind in ("failed statement", "write") for one in scope.effects[-1]):
             message = NO_WRITE
-        elif is_required and not scope.has_declared_work and not has_later_work:
+        elif scope.has_declared_work or has_later_work:
+            return
+        elif is_required:
             message = NO_CHANGE
         else:
-            has_run = any(local.has_statements for local in members)  # a middleware may have copied ASGI's scope
-            if not (route or has_run or scope.has_declared_work or has_later_work):
+            if not route and not any(local.has_statements for local in members):  # a middleware may copy ASGI's scope
                 scope.doubts.add(NO_HANDLER)
+            elif not is_listed and self._unseen_writes != "allow":
+                warn_once(IDLE.format(f"{self._request.method} {route}"))
             return
         self.tx._tables.report(message.format(f"{self._request.method} {route}"), may_refuse=False)
 
@@ -248,7 +256,7 @@ class JoinedRequest:
             else:  # it may stand for work that was done before
                 warn_once(f"{message}, and the request may still commit: the strict setting makes this an error")
         else:
-            self._check_work(route, is_required)
+            self._check_work(route, is_required, is_listed)
         try:
             await self._stack.aclose()
         except Exception as error:

@@ -4,7 +4,7 @@ import hashlib
 import hmac
 import os
 import re
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Container, Iterable, Sequence
 from typing import NamedTuple
 from urllib.parse import parse_qsl, quote, unquote, unquote_to_bytes, urlsplit
 
@@ -29,6 +29,7 @@ FORMAT = re.compile(
     r",v1=([0-9a-f]{64})"
 )
 OPTIONAL = "optional:"
+LIST_PATH = f'list the path in `required` or ASSENT_REQUIRED, after "{OPTIONAL}" if it needs no transaction'
 # A query or a regular expression would never match.
 REQUIRED = re.compile(rf"(?:{OPTIONAL})?(?!.*/\.[*+])/[^?\\\[\]^|]*")
 # As in the routes of FastAPI and Django.
@@ -87,6 +88,11 @@ class RequiredPaths:
     @staticmethod
     def _translate(segment: str) -> str:
         return "(?:/[^/]+)*" if segment == "**" else "/" + "[^/]*".join(map(re.escape, re.split(r"\*+", segment)))
+
+    def check_success(self, method: str, route: str | None, path: tuple[str, str], headers: Container[str]) -> None:
+        """A request without a transaction has succeeded.  A participant's call is meant to commit by itself."""
+        if route and method not in SAFE_METHODS and "Assent-Op" not in headers and not self.match(*path, True):
+            warn_once(f"{method} {route} has no transaction, so it commits even if its sender rolls back: {LIST_PATH}")
 
     def report_refusal(self) -> str:
         """A client that is not intercepted may ignore the response.  Return its text."""

@@ -29,7 +29,8 @@ UNREAD_ROLLBACK = (
 )
 UNFINISHED = (
     "`wait` has ended before its saga, tcc() or message, which goes on.  Take its status neither for a success nor for "
-    "a failure, and ask state(xid) later.  A program that does so can submit without `wait`, and wait in state()"
+    "a failure, and ask state(xid) later.  A program that does so can submit without `wait`, and wait in state().  "
+    "`assentctl txn show XID` says which call fails, and why"
 )
 ROLLBACKS = "ROLLING_BACK", "ROLLED_BACK"
 

@@ -323,7 +323,10 @@ class JoinMiddleware:
             response = _refuse(self._required.report_refusal(), 400)
             response[REFUSAL_HEADER] = RequiredPaths.REFUSAL
             return response
-        return self._get_response(request)
+        response = self._get_response(request)
+        if self._aliases and response.status_code < 400 and request.resolver_match is not None:
+            self._required.check_success(request.method, f"/{request.resolver_match.route}", path, request.headers)
+        return response
 
     def _serve_joined(self, request: HttpRequest, is_required: bool, is_listed: bool) -> Any:
         joined = JoinedRequest(

@@ -50,19 +50,23 @@ class RequiredPathsTest {
     }
 
     @Test
-    void aJoinedWriteOnAPathThatIsNotListedIsReported() {
+    void aChangingRequestToAPathThatIsNotListedIsReported() {
         for (String entries : List.of("", "/runs/*", "optional:/runs/*", "optional:/run/*", "optional:/**,/run/*")) {
             try (Service s = start(entries)) {
                 int account = Service.openAccount(POSTGRESQL);
                 Code credit = () -> s.jdbc().update("update account set balance = balance + 1 where id = ?", account);
                 Function<Code, Integer> countWarnings = work -> collectWarnings("assent.spring", "A joined request to {0} writes",
                         () -> s.run(true, () -> s.call(s, work))).size();
-                assertEquals(0, countWarnings.apply(() -> { }));
+                boolean isListed = entries.endsWith("/run/*");
+                boolean isRequired = entries.endsWith(",/run/*");
+                s.jta.setIntendedWork(Set.of());
+                assertWarns(s, isRequired ? "has changed no row" : isListed ? null : "If it is a lookup",
+                        () -> assertEquals(0, countWarnings.apply(() -> { })));
                 assertEquals(0, countWarnings.apply(() -> s.stock.take(account, 1, Way.JDBC)));
-                assertEquals(entries.endsWith("/run/*") ? 0 : 1, countWarnings.apply(credit), entries);
+                assertEquals(isListed ? 0 : 1, countWarnings.apply(credit), entries);
                 assertEquals(0, countWarnings.apply(credit));
-                int status = entries.endsWith(",/run/*") ? 400 : 200;
-                s.run(true, () -> assertEquals(status, post(s.url + "/run/" + store(() -> { }))));
+                assertEquals(isListed ? 0 : 1, collectWarnings("assent.spring", "A request to {0} has no",
+                        () -> assertEquals(isRequired ? 400 : 200, post(s.url + "/run/" + store(() -> { })))).size(), entries);
             }
         }
     }

@@ -183,7 +183,7 @@ public final class AssentClient {
         if (wait.toMillis() > 0 && !state.hasEnded() && !fields.containsKey("parent")) {
             Warnings.CLIENT.logOnce("The wait of submit() or commit() has ended before the transaction {0}, which goes on. Do "
                     + "not take its status for the result, but ask status(xid) later. A program that does so can pass "
-                    + "Duration.ZERO", state.xid());
+                    + "Duration.ZERO. The command \"assentctl txn show {0}\" says which call fails, and why", state.xid());
         }
         return state;
     }

@@ -251,7 +251,8 @@ public final class AssentPropagation {
     private static JoinException explainRefusal(AssentException e) {
         String hint = e.code().equals("TXN_NOT_FOUND") ? "; both services must use the same cluster and namespace"
                 : e.code().equals("TXN_DECIDED") ? "; the transaction has already ended, for example at its timeout"
-                : e.code().equals("BRANCH_EXISTS") ? "; the request has been delivered before" : "";
+                : e.code().matches("(BRANCH_)?EXISTS") ? "; the request has been delivered before, so an HTTP client or proxy "
+                + "has probably retried it. Turn that off, and repeat the caller's transaction instead" : "";
         int status = e.code().equals("UNREACHABLE") || e instanceof OutcomeUnknownException ? 503 : 409;
         return new JoinException(status, "cannot join the transaction: " + e.getMessage() + hint, e);
     }
@@ -501,8 +502,9 @@ public final class AssentPropagation {
          *
          * @param exception the handler's, or null
          * @param required whether its path requires a transaction, for which a lookup has no reason
+         * @param optional whether its path is declared to need no transaction
          */
-        public void checkSuccess(Exception exception, boolean required) {
+        public void checkSuccess(Exception exception, boolean required, boolean optional) {
             if (jta.activeTransaction() != transaction || transaction.delegate.getRollbackOnly()) {
                 return;
             }
@@ -514,11 +516,16 @@ public final class AssentPropagation {
                 } else if (hasWork()) {
                     jta.doubtPolicy().doubtCommit(DoubtfulWork.FAILED_REQUESTS, reason);
                 }
-            } else if (required && !safe && !transaction.hasCalledOthers && transaction.completion.branches().stream()
-                    .noneMatch(branch -> branch.lease == null || branch.lease.tables().mayHaveChangedRows())) {
-                jta.reportListedDoubt(DoubtfulWork.FAILED_REQUESTS, transaction.describeRequest() + " requires a transaction and "
-                        + "reports success, but has changed no row in it, so its caller commits alone. Decline with an error "
-                        + "status");
+            } else if ((required || !optional) && !safe && !transaction.hasCalledOthers && transaction.completion.branches()
+                    .stream().noneMatch(branch -> branch.lease == null || branch.lease.tables().mayHaveChangedRows())) {
+                String reason = transaction.describeRequest() + " reports success, but has changed no row in its transaction, "
+                        + "so its caller commits alone. Decline with an error status";
+                if (required) {
+                    jta.reportListedDoubt(DoubtfulWork.FAILED_REQUESTS, reason);
+                } else {
+                    jta.doubtPolicy().warn(DoubtfulWork.FAILED_REQUESTS, reason + ". If it is a lookup, list its path after "
+                            + "\"optional:\" in assent.propagation.required");
+                }
             }
         }
 

@@ -27,6 +27,8 @@ import org.springframework.web.filter.OncePerRequestFilter;
 final class JoinFilter extends OncePerRequestFilter implements Ordered {
     static final String PATTERN = "org.springframework.web.servlet.HandlerMapping.bestMatchingPattern";
     private static final System.Logger LOG = System.getLogger("assent.spring");
+    private static final String LIST_PATH =
+            "List the path in assent.propagation.required, after \"optional:\" if it needs no transaction";
     private static final int REFUSAL_CHARACTERS_MAX = 500;
 
     /** Null if joining is off. The handler must not run then, because its work would commit by itself. */
@@ -55,7 +57,7 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
                 || findProvenVote(request) != null) {
             return false;
         }
-        if (propagation != null && required.isEmpty() && !AssentPropagation.isSafe(request.getMethod())
+        if (propagation != null && !AssentPropagation.isSafe(request.getMethod()) && !required.isOptional(request)
                 && request.getHeader("Assent-Op") == null) { // a participant's call is meant to commit by itself
             request.setAttribute(JoinListener.AT_END, (Runnable) () -> warnOfRoute(request));
         }
@@ -67,18 +69,17 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
         if (request.getAttribute(HandlerExceptions.THROWN) == null
                 && warnedRoutes.add(String.valueOf(request.getAttribute(PATTERN)))) {
             LOG.log(Level.WARNING, "A request to {0} has no transaction, so its work commits by itself, even if its sender "
-                    + "has one. List the paths that need a transaction in assent.propagation.required",
-                    formatHeader(request.getRequestURI()));
+                    + "has one. " + LIST_PATH, formatHeader(request.getRequestURI()));
         }
     }
 
     /** A step needs no entry, because it refuses a request without a transaction itself. */
     private void warnOfUnlistedWrite(AssentPropagation.Joined joined, HttpServletRequest request) {
         String route = Objects.toString(request.getAttribute(PATTERN), "(no route)");
-        if (joined.writtenTables() != null && !required.isListed(request) && unlistedRoutes.add(route)) {
+        if (joined.writtenTables() != null && !required.matches(request) && !required.isOptional(request)
+                && unlistedRoutes.add(route)) {
             LOG.log(Level.WARNING, "A joined request to {0} writes, but its path does not require a transaction, so a request "
-                    + "that loses its header commits by itself. List the path in assent.propagation.required, after "
-                    + "\"optional:\" if it is also called alone", route);
+                    + "that loses its header commits by itself. " + LIST_PATH, route);
         }
     }
 
@@ -145,7 +146,8 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
 
     private void handle(AssentPropagation.Joined joined, HttpServletRequest request, JoinedResponse response,
             FilterChain chain) throws ServletException, IOException, JoinException {
-        try (JoinedSynchronizations synchronizations = new JoinedSynchronizations(joined, hooks, required.matches(request))) {
+        try (JoinedSynchronizations synchronizations = new JoinedSynchronizations(joined, hooks, required.matches(request),
+                required.isOptional(request))) {
             request.setAttribute(JoinedSynchronizations.ATTRIBUTE, synchronizations);
             chain.doFilter(new SynchronousRequest(request, response, joined), response);
             response.conclude(synchronizations);

@@ -26,6 +26,7 @@ public final class JoinedSynchronizations implements AutoCloseable {
     private final SpringInternals.Hooks hooks;
     private final Set<TransactionSynchronization> triggered = Collections.newSetFromMap(new IdentityHashMap<>());
     private final boolean isRequired;
+    private final boolean isOptional;
     private Exception handlerException;
     /** The count of writes when the handler threw, and whether a method has ended since then that can no longer flush. */
     private long writesBeforeException;
@@ -36,10 +37,11 @@ public final class JoinedSynchronizations implements AutoCloseable {
     private boolean completing;
     private boolean voted;
 
-    JoinedSynchronizations(AssentPropagation.Joined joined, SpringInternals.Hooks hooks, boolean isRequired) {
+    JoinedSynchronizations(AssentPropagation.Joined joined, SpringInternals.Hooks hooks, boolean isRequired, boolean isOptional) {
         this.joined = joined;
         this.hooks = hooks;
         this.isRequired = isRequired;
+        this.isOptional = isOptional;
         TransactionSynchronizationManager.initSynchronization();
         TransactionSynchronizationManager.setActualTransactionActive(true);
         TransactionSynchronizationManager.bindResource(JoinedSynchronizations.class, this);
@@ -127,7 +129,7 @@ public final class JoinedSynchronizations implements AutoCloseable {
         triggerBeforeCommit();
         try {
             if (failure == null) {
-                joined.checkSuccess(handlerException, isRequired);
+                joined.checkSuccess(handlerException, isRequired, isOptional);
             }
         } catch (AssentException e) {
             failure = e;
@@ -189,7 +191,7 @@ public final class JoinedSynchronizations implements AutoCloseable {
             if (hooks.needsCommit(each)) {
                 throw new JoinException(500, "cannot vote for the commit: a joined request commits after its response, and so "
                         + "cannot run the after-commit callback " + each.getClass().getName() + ", such as a "
-                        + "@TransactionalEventListener. Use its phase BEFORE_COMMIT, the outbox or a declared step", null);
+                        + "@TransactionalEventListener. Use the outbox, a declared step or a listener's phase BEFORE_COMMIT", null);
             }
             try {
                 if (hooks.needsOutcome(each)) {

@@ -17,7 +17,7 @@ final class RequiredPaths {
 
     private final AntPathMatcher matcher = new AntPathMatcher();
     private final List<String> patterns;
-    /** The paths that are declared to be called without a transaction too. They never weaken the others. */
+    /** The paths that are declared to need no transaction. They never weaken the others. */
     private final List<String> optionalPatterns;
 
     RequiredPaths(List<String> entries) {
@@ -37,13 +37,8 @@ final class RequiredPaths {
                 .distinct().toList();
     }
 
-    boolean isEmpty() {
-        return patterns.isEmpty() && optionalPatterns.isEmpty();
-    }
-
-    /** Whether the path is required, or declared optional. */
-    boolean isListed(HttpServletRequest request) {
-        return matches(request) || matches(request, optionalPatterns);
+    boolean isOptional(HttpServletRequest request) {
+        return matches(request, optionalPatterns);
     }
 
     boolean matches(HttpServletRequest request) {
