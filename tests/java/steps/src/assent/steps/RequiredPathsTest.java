@@ -6,7 +6,9 @@ import static assent.steps.Shop.store;
 import static assent.steps.StepsTest.assertRefused;
 import static assent.steps.StepsTest.collectWarnings;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import assent.jta.AssentPropagation;
 import assent.steps.Shop.Code;
 import assent.steps.Shop.Way;
 import jakarta.persistence.EntityManager;
@@ -68,6 +70,19 @@ class RequiredPathsTest {
                 assertEquals(isListed ? 0 : 1, collectWarnings("assent.spring", "A request to {0} has no",
                         () -> assertEquals(isRequired ? 400 : 200, post(s.url + "/run/" + store(() -> { })))).size(), entries);
             }
+        }
+    }
+
+    @Test
+    void theRefusalOfARepeatedRequestNamesTheProxy() {
+        try (Service s = start("/run/*")) {
+            String url = s.url + "/run/" + store(() -> { });
+            s.run(false, () -> {
+                var headers = new AssentPropagation(s.jta, List.of(Service.KEY)).beginCall("POST", URI.create(url)).headers();
+                assertEquals(200, StepsTest.post(url, headers).statusCode());
+                String refusal = StepsTest.post(url, headers).body();
+                assertTrue(refusal.contains("exists and is") && refusal.contains("proxy has probably retried it"), refusal);
+            });
         }
     }
 
