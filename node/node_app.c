@@ -430,6 +430,7 @@ struct executor_config node_app_executor(struct node *node)
         .discovery = {c->call_etcd.item, c->call_etcd.n, c->call_etcd_login_file, c->call_etcd_prefix},
         .simulated = fault_simulated,
         .report_lazy_ms = (uint32_t)c->branch_report_lazy_ms,
+        .refuses_pages = c->branch_refuse_pages,
         .data = node,
         .propose = report_propose,
         .databases = node->databases,

@@ -50,7 +50,7 @@ struct config {
     struct config_list jwt_key_file, jwt_secret_file, jwt_audience;
     char *jwt_issuer, *jwt_roles_claim;
     char *seal_key_file;
-    bool branch_insecure, allow_simulated_faults;
+    bool branch_insecure, branch_refuse_pages, allow_simulated_faults;
     uint64_t branch_calls, branch_calls_per_host, branch_timeout_ms;
     uint64_t branch_breaker_failures, branch_breaker_open_ms, simulate_seed;
     uint64_t orphan_after_ms;

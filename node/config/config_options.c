@@ -174,6 +174,9 @@ const struct option_def config_options[] = {
      "Key prefix under which Kratos registers services in etcd."},
     {OPTIONS_CALLS, "branch-insecure", FLAG(branch_insecure), NULL, 0, 0, NULL,
      "Do not verify the certificates of HTTPS participants. Requires --insecure."},
+    {OPTIONS_CALLS, "branch-refuse-pages", FLAG(branch_refuse_pages), NULL, 0, 0, NULL,
+     "Repeat a participant call that gets an HTML page, such as a gateway's maintenance or login page, "
+     "instead of counting it as success."},
     {OPTIONS_CALLS, "branch-secret", LIST(branch_secret), NULL, 0, 0, "url-prefix=file",
      "Sign calls to URLs with this prefix, using the key in the file; repeatable."},
     {OPTIONS_TESTING, "simulate", RULES(simulate), NULL, 0, 0, "rule",

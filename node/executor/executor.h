@@ -117,6 +117,8 @@ struct executor_config {
                                       brokers_cb cb, void *data, const char **why);
     void (*drop_publication)(struct broker_request *request);
 
+    bool refuses_pages; /* an HTML document in a response makes the call an error */
+
     /* A report nobody waits for may wait so long, while other calls are under way or due, to share a command
      * with theirs; 0: it never waits. */
     uint32_t report_lazy_ms;

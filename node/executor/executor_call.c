@@ -320,19 +320,28 @@ static void call_keep_result(struct call *c)
 }
 
 /* A login page or a catch-all route responds with 200 too.  But so may a participant that has done its work. */
-static void report_page(struct call *c, int status)
+static bool is_page(const struct caller_call *http, int status)
+{
+    static const char *const starts[] = {"<!doctype html", "<html", "<head>", "<body>", "<!--"};
+    char text[128];
+    if (caller_answer_size(http) == 0)
+        return false;
+    caller_answer_text(http, status, text, sizeof text);
+    const char *tag = text + strcspn(text, ":");
+    tag += strspn(tag, ": \t\n?\xef\xbb\xbf"); /* also a byte order mark */
+    for (size_t i = 0; i < sizeof starts / sizeof starts[0]; i++)
+        if (strncasecmp(tag, starts[i], strlen(starts[i])) == 0)
+            return true;
+    return false;
+}
+
+static void report_page(struct call *c)
 {
     struct executor *ex = c->ex;
-    char text[64];
     if (ex->config.page_received == NULL || uv_now(ex->config.loop) < ex->next_page_ms)
         return;
-    caller_answer_text(c->http, status, text, sizeof text);
-    const char *tag = text + strcspn(text, ":");
-    tag += strspn(tag, ": \t\n?");
-    if (strncasecmp(tag, "<!doctype html", 14) != 0 && strncasecmp(tag, "<html", 5) != 0)
-        return;
     ex->next_page_ms = uv_now(ex->config.loop) + 1000;
-    struct executor_failure what = {call_xid(c), call_branch(c), sm_op_name(c->op), text, c->attempt, false};
+    struct executor_failure what = {call_xid(c), call_branch(c), sm_op_name(c->op), "", c->attempt, false};
     ex->config.page_received(ex->config.data, &what);
 }
 
@@ -351,18 +360,22 @@ static void take_response(struct call *c, int status, const char *error)
     const bool decided = c->style != SM_STYLE_DTM && (c->op == SM_OP_CONFIRM || c->op == SM_OP_CANCEL);
     enum sm_outcome outcome =
         by_grpc ? grpc_outcome(http, status, decided, text) : classify(c, status, &unreadable);
+    const bool has_page = outcome == SM_OUTCOME_SUCCESS && !by_grpc && is_page(http, status);
+    if (has_page && ex->config.refuses_pages)
+        outcome = SM_OUTCOME_ERROR;
     if (outcome != SM_OUTCOME_SUCCESS && by_grpc) {
         error = text;
     } else if (outcome == SM_OUTCOME_SUCCESS) {
         error = "";
-        if (!by_grpc && caller_answer_size(http) > 0)
-            report_page(c, status);
+        if (has_page)
+            report_page(c);
         if (c->keeps_result)
             call_keep_result(c);
     } else if (error[0] == 0) { /* 2xx, but its body says otherwise */
         const char *cause =
-            status == 202 && !unreadable ? "the work counts as unfinished until a call gets 200: "
-            : !unreadable                ? ""
+            has_page ? "the response is an HTML page, which branch-refuse-pages does not count as success: "
+            : status == 202 && !unreadable ? "the work counts as unfinished until a call gets 200: "
+            : !unreadable                  ? ""
             : c->is_step ? "the response is not that of a step's callback; check the service's URL: "
             : caller_answer_size(http) > CALLER_BODY_MAX
                 ? "the response is too large to find its outcome: "

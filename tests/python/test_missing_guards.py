@@ -17,6 +17,7 @@ import django.urls
 import fastapi.testclient
 import flask
 import httpx
+import nodes
 import pydantic
 import pytest
 import requests
@@ -105,6 +106,31 @@ def test_the_node_logs_a_page_that_counts_as_success(assent_client, tmp_path_fac
     (log,) = tmp_path_factory.getbasetemp().glob("assent0/log")
     until(lambda: state.xid in log.read_text(), "the node logs the page")
     assert [state.xid in line for line in log.read_text().splitlines() if "branch_response_is_page" in line] == [True]
+
+
+@pytest.mark.parametrize("page", [b"<html>Back soon</html>", b"\xef\xbb\xbf\r\n<!DOCTYPE html>", b"<!-- " + b"x" * 2000000],
+                         ids=["plain", "byte order mark", "large"])
+def test_a_node_that_refuses_pages_repeats_the_call(page):
+    def respond(request):
+        calls.append(request.target)
+        return (409, b"") if request.target == "/refuse" else (200, b"ok <html>" if request.target in working else page)
+
+    def repair(xid, path, status):
+        until(lambda: calls.count(path) > 1, "the call is repeated")
+        found = client.request("GET", f"transaction/{xid}")
+        assert found["status"] == status and "is an HTML page" in found["branches"][0]["lastError"]
+        working.add(path)
+
+    calls, working, options = [], set(), ["--branch-refuse-pages"]
+    with nodes.Cluster(os.environ["ASSENT_BUILD_DIR"], options=options) as cluster, servers.serve(respond) as url:
+        client = assent.Client(cluster.nodes[0].url)
+        xid = client.saga([assent.Step(url + "/debit", url + "/refund"), assent.Step(url + "/refuse")]).xid
+        repair(xid, "/debit", "RUNNING")
+        repair(xid, "/refund", "ROLLING_BACK")
+        assert client.state(xid, wait=60).status == "ROLLED_BACK"
+        xid = client.tcc([assent.Branch(url + "/debit", url + "/confirm", url + "/refund")]).xid
+        repair(xid, "/confirm", "COMMITTING")
+        assert client.state(xid, wait=60).status == "COMMITTED"
 
 
 @pytest.mark.parametrize("attempt, report", [("0", ""), ("1", "logged")])
