@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <string.h>
+#include <strings.h>
 
 #include "assent/types.h"
 
@@ -23,6 +24,11 @@ static inline int bytes_compare(struct assent_bytes a, struct assent_bytes b)
 static inline bool bytes_have_prefix(struct assent_bytes text, struct assent_bytes prefix)
 {
     return text.size >= prefix.size && (prefix.size == 0 || memcmp(text.base, prefix.base, prefix.size) == 0);
+}
+
+static inline bool bytes_have_prefix_nocase(struct assent_bytes text, const char *prefix)
+{
+    return text.size >= strlen(prefix) && strncasecmp((const char *)text.base, prefix, strlen(prefix)) == 0;
 }
 
 static inline bool bytes_contain(struct assent_bytes text, const char *part)

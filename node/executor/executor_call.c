@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "assent/error.h"
 #include "common/call/members.h"
@@ -320,21 +319,6 @@ static void call_keep_result(struct call *c)
 }
 
 /* A login page or a catch-all route responds with 200 too.  But so may a participant that has done its work. */
-static bool is_page(const struct caller_call *http, int status)
-{
-    static const char *const starts[] = {"<!doctype html", "<html", "<head>", "<body>", "<!--"};
-    char text[128];
-    if (caller_answer_size(http) == 0)
-        return false;
-    caller_answer_text(http, status, text, sizeof text);
-    const char *tag = text + strcspn(text, ":");
-    tag += strspn(tag, ": \t\n?\xef\xbb\xbf"); /* also a byte order mark */
-    for (size_t i = 0; i < sizeof starts / sizeof starts[0]; i++)
-        if (strncasecmp(tag, starts[i], strlen(starts[i])) == 0)
-            return true;
-    return false;
-}
-
 static void report_page(struct call *c)
 {
     struct executor *ex = c->ex;
@@ -360,7 +344,7 @@ static void take_response(struct call *c, int status, const char *error)
     const bool decided = c->style != SM_STYLE_DTM && (c->op == SM_OP_CONFIRM || c->op == SM_OP_CANCEL);
     enum sm_outcome outcome =
         by_grpc ? grpc_outcome(http, status, decided, text) : classify(c, status, &unreadable);
-    const bool has_page = outcome == SM_OUTCOME_SUCCESS && !by_grpc && is_page(http, status);
+    const bool has_page = outcome == SM_OUTCOME_SUCCESS && !by_grpc && caller_answer_is_page(http);
     if (has_page && ex->config.refuses_pages)
         outcome = SM_OUTCOME_ERROR;
     if (outcome != SM_OUTCOME_SUCCESS && by_grpc) {

@@ -108,12 +108,18 @@ def test_the_node_logs_a_page_that_counts_as_success(assent_client, tmp_path_fac
     assert [state.xid in line for line in log.read_text().splitlines() if "branch_response_is_page" in line] == [True]
 
 
-@pytest.mark.parametrize("page", [b"<html>Back soon</html>", b"\xef\xbb\xbf\r\n<!DOCTYPE html>", b"<!-- " + b"x" * 2000000],
-                         ids=["plain", "byte order mark", "large"])
-def test_a_node_that_refuses_pages_repeats_the_call(page):
+HTML, XML = {"Content-Type": "Text/HTML; charset=utf-8"}, {"Content-Type": "application/xml"}
+
+
+@pytest.mark.parametrize("page, success", [
+    ((b"<html>Back soon</html>", {}), (b"ok <html>", HTML)),
+    ((b"\xef\xbb\xbf" + b"\r\n" * 500 + b"<!DOCTYPE html>", XML), (b"<htmlReport/>", XML)),
+    (("<h1>Back soon</h1>".encode("utf-16"), HTML), (b"<!-- generated --><body>ok</body>", XML)),
+    ((b"<?xml?>" + b"x" * 2000000, {"Content-Type": "application/xhtml+xml"}), (b" ", HTML))], ids=itertools.count())
+def test_a_node_that_refuses_pages_repeats_the_call(page, success):
     def respond(request):
         calls.append(request.target)
-        return (409, b"") if request.target == "/refuse" else (200, b"ok <html>" if request.target in working else page)
+        return (409, b"") if request.target == "/refuse" else (200, *(success if request.target in working else page))
 
     def repair(xid, path, status):
         until(lambda: calls.count(path) > 1, "the call is repeated")

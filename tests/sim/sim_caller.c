@@ -264,6 +264,12 @@ bool caller_unreachable(const struct caller_call *call)
     return call->response->unreachable;
 }
 
+bool caller_answer_is_page(const struct caller_call *call)
+{
+    (void)call;
+    return false;
+}
+
 uint64_t caller_retry_after_s(const struct caller_call *call)
 {
     (void)call;

@@ -118,6 +118,8 @@ bool caller_answer_has(const struct caller_call *call, enum caller_word word);
 bool caller_answer_has_result_word(const struct caller_call *call);
 /* During `cb`: was the end of the response left unread? */
 bool caller_answer_is_cut_off(const struct caller_call *call);
+/* During `cb`: is the response an HTML page? */
+bool caller_answer_is_page(const struct caller_call *call);
 /* During `cb`: the whole answer; empty when it is larger than `keep_max`. */
 struct assent_bytes caller_answer(const struct caller_call *call);
 /* During `cb`: the size of the decoded answer, as far as it was read. */

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/codec/bytes.h"
 #include "common/codec/text.h"
 #include "node/executor/transport/caller_private.h"
 
@@ -38,6 +39,22 @@ struct assent_bytes caller_answer(const struct caller_call *call)
 uint64_t caller_answer_size(const struct caller_call *call)
 {
     return call->response->size;
+}
+
+/* Frameworks send any text as text/html, and a file server may not know the type of its page. */
+bool caller_answer_is_page(const struct caller_call *call)
+{
+    static const char skipped[] =
+        " \t\r\n\xef\xbb\xbf\xfe\xff"; /* also byte order marks, and the zeros of UTF-16 */
+    const struct caller_response *r = call->response;
+    size_t start = 0;
+    while (start < r->kept && memchr(skipped, r->body[start], sizeof skipped) != NULL)
+        start++;
+    if (start == r->kept || r->body[start] != '<')
+        return false;
+    const struct assent_bytes tag = {(const uint8_t *)r->body + start, r->kept - start};
+    return r->is_html || bytes_have_prefix_nocase(tag, "<!doctype html") ||
+           bytes_have_prefix_nocase(tag, "<html>") || bytes_have_prefix_nocase(tag, "<html ");
 }
 
 bool caller_unreachable(const struct caller_call *call)

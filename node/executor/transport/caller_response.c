@@ -96,6 +96,9 @@ void response_add_header(struct caller_response *r, struct assent_bytes name, st
         r->grpc_coding = decoder_add_codings(r->grpc_coding, value);
     else if (header_is(name, "Retry-After"))
         r->retry_after_s = read_retry_after(value);
+    else if (header_is(name, "Content-Type"))
+        r->is_html = bytes_have_prefix_nocase(value, "text/html") ||
+                     bytes_have_prefix_nocase(value, "application/xhtml");
     else if (header_is(name, "Location") && r->location == NULL)
         r->location = strndup((const char *)value.base, value.size);
 }

@@ -19,6 +19,7 @@ struct caller_response {
     char *grpc_message; /* likewise */
     int grpc_status;    /* counts only with `has_grpc_status` */
     bool has_grpc_status;
+    bool is_html; /* by its Content-Type */
     bool head_ended;
     size_t head_size; /* of all status lines, headers and trailers */
     uint64_t size;    /* of the decoded body */
