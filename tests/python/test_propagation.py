@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import functools
 import queue
+import re
 import secrets
 import threading
 import wsgiref.simple_server
@@ -15,6 +16,7 @@ import django.http
 import django.urls
 import django.utils.deprecation
 import fastapi
+import fastapi.testclient
 import httpx
 import pytest
 import requests
@@ -478,6 +480,7 @@ def test_settings_are_checked(monkeypatch, client):
 def test_a_required_path_refuses_a_request_without_a_transaction(caller, service):
     refused = caller.credit(path="/required/credit")
     assert (refused.status_code, service.calls) == (400, 0) and "requires a transaction" in refused.headers["Assent-Refusal"]
+    assert "remove the path" in caller.http.post("/required/credit", headers={"Assent-Op": "action"}).text
     with caller.debit():
         caller.credit(path="/required/credit")
     assert caller.read_balances() == (75, 125)
@@ -506,6 +509,28 @@ def test_a_changing_request_to_a_path_that_is_not_listed_is_logged(report_of_pat
             assert caller.http.request(method, "/hook", headers=headers).status_code == 200
 
 
+def test_the_warning_of_a_path_that_is_not_listed_names_its_entry(client, caplog):
+    def post(paths, **settings):
+        app, mounted, router = fastapi.FastAPI(), fastapi.FastAPI(), fastapi.APIRouter()
+        router.post("/items/{number:int}/take")(lambda number: None)
+        for owner, prefix in (app, "/v1"), (app, "/v2"), (mounted, ""):
+            owner.include_router(router, prefix=prefix)
+        app.mount("/sub", mounted)
+        for owner in app, mounted:
+            owner.add_middleware(assent.fastapi.JoinMiddleware, engines={"a": sqlalchemy.create_engine("sqlite://")},
+                                 client=client, key=KEY, required=settings.get("outer" if owner is app else "inner"))
+        with stacks.expect_report("", "never", caplog), fastapi.testclient.TestClient(app) as http:
+            assert [http.post(path).status_code for path in paths] == [200] * len(paths)
+        return re.findall(r"POST (\S+) has no transaction", caplog.text)
+
+    paths = [f"/{prefix}/items/{number}/take" for prefix in ("v1", "v2", "sub") for number in (1, 2)]
+    entries = post(paths)
+    assert entries == ["/v1/items/*/take", "/v2/items/*/take", "/sub/items/*/take"]
+    assert post(paths, outer=[f"optional:{entry}" for entry in entries]) == []
+    assert post(paths, inner=["optional:/items/*/take"]) == entries[:2]
+    assert len(post([f"/v1/items/0{number}/take" for number in range(30)])) == _propagation.ENTRIES_MAX
+
+
 @for_services("fastapi-psycopg", "fastapi-pymysql")
 def test_a_session_of_a_request_that_is_closed_without_a_commit(caller, service, monkeypatch, caplog):
     def use_session(first):
@@ -532,7 +557,7 @@ def test_a_session_of_a_request_that_is_closed_without_a_commit(caller, service,
 def test_patterns_of_required_paths(pattern, matching, others):
     required = _propagation.RequiredPaths(iter([pattern]))
     assert [path for path in matching + others if required.match(path, "/bank")] == matching
-    for wrong in pattern, [pattern[1:]], [None], ["/a?b=1"], [r"/a/\d+"], ["/a/.*"]:
+    for wrong in pattern, [pattern[1:]], [None], ["/a?b=1"], [r"/a/\d+"], ["/a/.*"], ["/a/$"], ["optional: /a"]:
         with pytest.raises(ValueError, match="must be a list"):
             _propagation.RequiredPaths(wrong)
 

@@ -25,7 +25,15 @@ from ._handler import FinalResponse
 from ._handler_scope import get_handler_scope, watch_asgi_call
 from ._joined import JoinedRequest, Stack, record_exception
 from ._methods import replace_method
-from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, Key, RequiredPaths, read_keys
+from ._propagation import (
+    NO_TRANSACTION,
+    REFUSAL_HEADER,
+    TRANSACTION_HEADER,
+    Key,
+    RequiredPaths,
+    may_need_transaction,
+    read_keys,
+)
 from ._scope import Scope as RequestScope
 from ._scope import Strict, Surroundings, check_strict, current, enter_scope, install_hooks
 from ._steps import BODY_BYTES_MAX, PATH, Steps
@@ -33,8 +41,8 @@ from ._unseen_writes import Policy, check_policy
 
 CALLBACK_THREADS = 40
 EXCEPTION_HANDLERS = "starlette.exception_handlers"
-INNERMOST = "assent.innermost"  # in an ASGI scope: the last middleware that a request without a transaction has passed
-JOINED = "assent.joined"  # in an ASGI scope: for each middleware that the request has passed, whether it lists the path
+JOINED = "assent.joined"  # in an ASGI scope
+PATH_LISTS = "assent.path_lists"  # likewise: those of each middleware that the request has passed, with its path there
 
 
 def read_request(scope: Scope, body: bytes, **fields: Any) -> Request:
@@ -208,10 +216,12 @@ class JoinMiddleware:
             return
         previous, of_call, headers = current.get(), get_handler_scope(), Headers(scope=scope)
         path = scope["path"], scope.get("root_path", "")
+        scope.setdefault(PATH_LISTS, []).append((self._required, path))
 
         async def check_and_send(message: Message) -> None:
-            if self._engines and 200 <= message.get("status", 0) < 400 and scope[INNERMOST] is self:
-                self._required.check_success(scope["method"], getattr(scope.get("route"), "path", None), path, headers)
+            has_succeeded = 200 <= message.get("status", 0) < 400 and "route" in scope
+            if has_succeeded and self._engines and may_need_transaction(scope["method"], headers):
+                self._report_unlisted(NO_TRANSACTION, scope)
             await send(message)
 
         current.set(RequestScope())
@@ -222,23 +232,29 @@ class JoinMiddleware:
                 else:
                     await self._serve_callback(scope, receive, send, self._steps, found[1])
             elif JOINED in scope:  # by the application on which this one is mounted
-                scope[JOINED].append(self._required.match(*path, or_optional=True))
                 current.set(previous)
                 await self._app(scope, receive, send)
             elif TRANSACTION_HEADER in headers:
-                scope[JOINED] = [self._required.match(*path, or_optional=True)]
+                scope[JOINED] = True
                 async with self._admission:
                     with contextlib.ExitStack() as stack:
                         await self._serve_joined(scope, receive, send, stack)
             elif self._required.match(*path):
-                refusal = self._required.report_refusal()
+                refusal = self._required.report_refusal(headers)
                 await PlainTextResponse(refusal, 400, {REFUSAL_HEADER: refusal})(scope, receive, send)
             else:
                 current.set(of_call or current.get())  # the first includes the outer middleware
-                scope[INNERMOST] = self
                 await serve_alone(self._app, scope, receive, check_and_send)
         finally:
             current.set(previous)
+
+    @staticmethod
+    def _report_unlisted(warning: str, scope: Scope) -> None:
+        """The middleware of a mounted application may list the path too."""
+        (own, own_path), *_ = lists = scope[PATH_LISTS]
+        if not any(required.match(*path, or_optional=True) for required, path in lists):
+            route, values = getattr(scope.get("route"), "path", ""), scope.get("path_params", {}).values()
+            own.report_unlisted(warning, scope["method"], own_path[0], route, values)
 
     async def _serve_callback(self, scope: Scope, receive: Receive, send: Send, steps: Steps, name: str) -> None:
         body, has_more = bytearray(), True
@@ -285,7 +301,9 @@ class JoinMiddleware:
             start: Message = next((message for message in messages if "status" in message), {"status": 500})
             location = Headers(raw=list(start.get("headers", ()))).get("location", "")
             route = getattr(scope.get("route"), "path", "without a route" if "endpoint" in scope else "")
-            await self._run(joined.finish(start["status"], location, route, is_required, any(scope[JOINED])))
+            await self._run(joined.finish(start["status"], location, route, is_required))
+            if joined.unlisted_warning:
+                self._report_unlisted(joined.unlisted_warning, scope)
 
         try:
             try:

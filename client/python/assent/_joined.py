@@ -25,7 +25,6 @@ from ._lock_waits import LockWatch
 from ._overwrites import LOST_IN_REQUEST, Overwrites
 from ._propagation import (
     KEEPS_METHOD,
-    LIST_PATH,
     NOT_FOUND,
     NOT_MODIFIED,
     OUTSIDE_HEADER,
@@ -74,11 +73,11 @@ NO_HANDLER = (
 )
 UNLISTED = (
     "the joined request {} writes, but its path does not require a transaction, so a request that loses its header "
-    f"commits by itself: {LIST_PATH}"
+    "commits by itself."
 )
 IDLE = (
-    "the joined request {} reports success without a write or a step, so its caller commits alone: decline with an "
-    'error status.  If it is a lookup, list its path after "optional:" in `required` or ASSENT_REQUIRED'
+    "the joined request {} reports success without a write or a step, so its caller commits alone.  Decline with an "
+    "error status; a lookup needs no transaction."
 )
 REPEATED = (
     "this request has been delivered before, so an HTTP client or proxy has probably retried it, as after a 503 or a "
@@ -102,6 +101,7 @@ class JoinedRequest:
 
     tx: BaseTransaction | None = None
     scope: Scope | None = None
+    unlisted_warning = ""  # after the vote: what to report if the path is neither required nor optional
 
     def __init__(
         self,
@@ -196,7 +196,7 @@ class JoinedRequest:
             for _, resource, local in tx._members
         )
 
-    def _check_work(self, route: str, is_required: bool, is_listed: bool) -> None:
+    def _check_work(self, route: str, is_required: bool) -> None:
         """A lookup may be a POST, but its path has no reason to require a transaction."""
         assert self.tx is not None
         scope, members = self.tx._scope, [member.local for member in self.tx._members]
@@ -214,15 +214,15 @@ class JoinedRequest:
         else:
             if not route and not any(local.has_statements for local in members):  # a middleware may copy ASGI's scope
                 scope.doubts.add(NO_HANDLER)
-            elif not is_listed and self._unseen_writes != "allow":
-                warn_once(IDLE.format(f"{self._request.method} {route}"))
+            elif self._unseen_writes != "allow":
+                self.unlisted_warning = IDLE
             return
         self.tx._tables.report(message.format(f"{self._request.method} {route}"), may_refuse=False)
 
-    async def finish(self, status: int, location: str, route: str, is_required: bool, is_listed: bool) -> None:
+    async def finish(self, status: int, location: str, route: str, is_required: bool) -> None:
         """Vote for a successful response, and roll back for any other.  Raises Refused if the vote fails.
 
-        `route` is empty if the request has reached no handler.  A listed path is required or declared optional.
+        `route` is empty if the request has reached no handler.
         """
         assert self.tx is not None
         is_success = 200 <= status < 300 or status == NOT_MODIFIED
@@ -256,7 +256,7 @@ class JoinedRequest:
             else:  # it may stand for work that was done before
                 warn_once(f"{message}, and the request may still commit: the strict setting makes this an error")
         else:
-            self._check_work(route, is_required, is_listed)
+            self._check_work(route, is_required)
         try:
             await self._stack.aclose()
         except Exception as error:
@@ -264,8 +264,8 @@ class JoinedRequest:
             raise self._refuse("cannot vote for the commit", error, 500) from error
         self.headers[VOTE_HEADER] = f"{self.tx.xid}=commit"
         self.headers |= self.tx._tables.format_header(is_response=True)
-        if TABLES_HEADER in self.headers and not is_listed:  # a step refuses a request without a transaction itself
-            warn_once(UNLISTED.format(f"{self._request.method} {route}"))
+        if TABLES_HEADER in self.headers:  # a step refuses a request without a transaction itself
+            self.unlisted_warning = UNLISTED
         if any(effect.kind == "step" for effect in self.tx._scope.effects[-1]):
             self.headers[STEP_HEADER] = "true"
         if write := self.tx._scope.outside_write:

@@ -16,6 +16,7 @@ TRANSACTION_HEADER = "Assent-Transaction"
 VOTE_HEADER = "Assent-Vote"
 REFUSAL_HEADER = "Assent-Refusal"
 OUTSIDE_HEADER = "Assent-Outside-Write"
+OP_HEADER = "Assent-Op"
 STEP_HEADER = "Assent-Ran-Step"
 SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
 NOT_MODIFIED = 304
@@ -29,9 +30,16 @@ FORMAT = re.compile(
     r",v1=([0-9a-f]{64})"
 )
 OPTIONAL = "optional:"
-LIST_PATH = f'list the path in `required` or ASSENT_REQUIRED, after "{OPTIONAL}" if it needs no transaction'
+EXAMPLE = ["/credit", "/stock/**", f"{OPTIONAL}/orders"]
+LIST_PATH = f' List the path in `required` or ASSENT_REQUIRED, after "{OPTIONAL}" if it needs no transaction'
+ENTRIES_MAX = 10  # that the warnings of one route name
+NO_TRANSACTION = "{} has no transaction, so it commits even if its sender rolls back."
+LISTED_PARTICIPANT = (
+    "this path requires a transaction, but a participant's call has none: remove the path from `required` or "
+    "ASSENT_REQUIRED"
+)
 # A query or a regular expression would never match.
-REQUIRED = re.compile(rf"(?:{OPTIONAL})?(?!.*/\.[*+])/[^?\\\[\]^|]*")
+REQUIRED = re.compile(rf"(?:{OPTIONAL})?(?!.*/\.[*+])/[^?\\\[\]^|]*(?<!\$)")
 # As in the routes of FastAPI and Django.
 PARAMETER = re.compile(r"\{[^/}]*\}|<[^/>]*>")
 PATH_PARAMETER = re.compile(r"\{\w+:path\}|<path:\w+>")
@@ -63,16 +71,21 @@ def read_keys(key: Key | None) -> list[bytes]:
     return keys
 
 
+def may_need_transaction(method: str, headers: Container[str]) -> bool:
+    """A participant's call is meant to commit by itself."""
+    return method not in SAFE_METHODS and OP_HEADER not in headers
+
+
 class RequiredPaths:
     """The paths that are served only within a transaction.  `*` matches within a segment, `**` any number of them."""
-
-    REFUSAL = f"this path requires a transaction, but the request has no {TRANSACTION_HEADER} header"
 
     def __init__(self, patterns: Sequence[str] | None) -> None:
         """An empty list declares all paths optional.  With None, the application has not considered them."""
         entries = [] if patterns is None else list(patterns) or [f"{OPTIONAL}/**"]
-        if isinstance(patterns, str) or not all(isinstance(one, str) and REQUIRED.fullmatch(one) for one in entries):
-            raise ValueError(f"the required paths must be a list such as ['/credit', '/stock/**'], not {patterns!r}")
+        for one in [patterns] if isinstance(patterns, str) else entries:
+            if isinstance(patterns, str) or not isinstance(one, str) or not REQUIRED.fullmatch(one):
+                raise ValueError(f"the required paths must be a list such as {EXAMPLE}, and cannot be or have {one!r}")
+        self._reported: dict[tuple[str, str, str], set[str]] = {}
         self._required = self._compile(one for one in entries if not one.startswith(OPTIONAL))
         self._listed = self._compile(one.removeprefix(OPTIONAL) for one in entries)
 
@@ -89,18 +102,27 @@ class RequiredPaths:
     def _translate(segment: str) -> str:
         return "(?:/[^/]+)*" if segment == "**" else "/" + "[^/]*".join(map(re.escape, re.split(r"\*+", segment)))
 
-    def check_success(self, method: str, route: str | None, path: tuple[str, str], headers: Container[str]) -> None:
-        """A request without a transaction has succeeded.  A participant's call is meant to commit by itself."""
-        if route and method not in SAFE_METHODS and "Assent-Op" not in headers and not self.match(*path, True):
-            warn_once(f"{method} {route} has no transaction, so it commits even if its sender rolls back: {LIST_PATH}")
+    def report_unlisted(self, warning: str, method: str, path: str, route: str, values: Iterable[object]) -> None:
+        """The warning names the entry to add, which is the path with `*` for the `values` of its route's parameters.
 
-    def report_refusal(self) -> str:
+        The route alone would lack the prefixes of its routers, or be a regular expression.
+        """
+        texts, known = set(map(str, values)), self._reported.setdefault((warning, method, route), set())
+        entry = "/" + "/".join("*" if one in texts else quote(one, errors="replace") for one in self._split(path))
+        if len(known) < ENTRIES_MAX:  # a value may differ from its segment
+            known.add(entry)
+            warn_once(f"{warning.format(f'{method} {entry}')} {LIST_PATH}")
+
+    def report_refusal(self, headers: Container[str]) -> str:
         """A client that is not intercepted may ignore the response.  Return its text."""
+        if OP_HEADER in headers:
+            warn_once(LISTED_PARTICIPANT)
+            return LISTED_PARTICIPANT
         warn_once(
             "a request without a transaction has been refused with 400, because its path requires one.  If its caller "
             "ignores that, it commits alone: send the request in the block, through an intercepted client"
         )
-        return self.REFUSAL
+        return f"this path requires a transaction, but the request has no {TRANSACTION_HEADER} header"
 
     def match(self, path: str, prefix: str, or_optional: bool = False) -> bool:
         """`path` is decoded.  It counts with and without the prefix under which the application is published."""

@@ -30,7 +30,14 @@ from ._handler import FinalResponse, Handler, wrap_view
 from ._handler_scope import HandlerScope, get_handler_scope, watch_asgi_call, watch_call, watch_wsgi_call
 from ._hook_threads import watch_shutdown
 from ._joined import JoinedRequest, Stack, record_exception
-from ._propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths, read_keys
+from ._propagation import (
+    NO_TRANSACTION,
+    REFUSAL_HEADER,
+    TRANSACTION_HEADER,
+    RequiredPaths,
+    may_need_transaction,
+    read_keys,
+)
 from ._scope import LEVELS, Scope, Strict, Surroundings, background, check_strict, current, enter_scope, install_hooks
 from ._step_databases import DjangoAlias
 from ._steps import PATH, Steps
@@ -309,26 +316,31 @@ class JoinMiddleware:
             return self._serve(request)
 
     def _serve(self, request: HttpRequest) -> Any:
-        path = request.path_info, request.META.get("SCRIPT_NAME", "")
-        is_required = self._required.match(*path)
+        is_required = self._required.match(request.path_info, request.META.get("SCRIPT_NAME", ""))
         if TRANSACTION_HEADER in request.headers:
             watch_shutdown()  # the program may have imported uvicorn after it built the application
             is_admitted = self._admission is not None and self._admission.acquire(timeout=ADMISSION_SECONDS)
             try:
-                return self._serve_joined(request, is_required, self._required.match(*path, or_optional=True))
+                return self._serve_joined(request, is_required)
             finally:
                 if self._admission is not None and is_admitted:
                     self._admission.release()
         if is_required:
-            response = _refuse(self._required.report_refusal(), 400)
-            response[REFUSAL_HEADER] = RequiredPaths.REFUSAL
+            response = _refuse(refusal := self._required.report_refusal(request.headers), 400)
+            response[REFUSAL_HEADER] = refusal
             return response
         response = self._get_response(request)
-        if self._aliases and response.status_code < 400 and request.resolver_match is not None:
-            self._required.check_success(request.method, f"/{request.resolver_match.route}", path, request.headers)
+        if self._aliases and response.status_code < 400 and may_need_transaction(request.method, request.headers):
+            self._report_unlisted(NO_TRANSACTION, request)
         return response
 
-    def _serve_joined(self, request: HttpRequest, is_required: bool, is_listed: bool) -> Any:
+    def _report_unlisted(self, warning: str, request: HttpRequest) -> None:
+        found, path = request.resolver_match, request.path_info
+        if found is not None and not self._required.match(path, request.META.get("SCRIPT_NAME", ""), or_optional=True):
+            values = *found.args, *found.captured_kwargs.values()
+            self._required.report_unlisted(warning, request.method, path, found.route, values)
+
+    def _serve_joined(self, request: HttpRequest, is_required: bool) -> Any:
         joined = JoinedRequest(
             self._client, self._keys, _convert_request(request, b""), self._unseen_writes, self._is_strict
         )
@@ -340,7 +352,9 @@ class JoinMiddleware:
                     response.streaming_content = list(response)
                 route = "" if request.resolver_match is None else f"/{request.resolver_match.route}"
                 status = 303 if response.status_code == 302 and hasattr(response, SUCCESS) else response.status_code
-                run(joined.finish(status, response.get("Location", ""), route, is_required, is_listed))
+                run(joined.finish(status, response.get("Location", ""), route, is_required))
+                if joined.unlisted_warning:
+                    self._report_unlisted(joined.unlisted_warning, request)
             except BaseException as error:
                 if not (isinstance(error, Refused) and joined.headers):  # or it has ended
                     run(joined.roll_back(error))

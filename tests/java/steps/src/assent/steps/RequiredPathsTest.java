@@ -18,6 +18,7 @@ import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.function.Function;
 import org.junit.jupiter.api.Test;
@@ -40,7 +41,7 @@ class RequiredPathsTest {
 
     @Test
     void anEntryThatProtectsNothingIsReported() {
-        for (String entry : List.of("/run/.*", "/run/[0-9]+")) {
+        for (String entry : List.of("/run/.*", "/run/[0-9]+", "/run/$")) {
             assertRefused("is not a path", () -> start(entry));
         }
         try (Service s = start("/shop/run/*,/caf%C3%A9")) {
@@ -74,10 +75,11 @@ class RequiredPathsTest {
     }
 
     @Test
-    void theRefusalOfARepeatedRequestNamesTheProxy() {
+    void theRefusalsOfAParticipantsCallAndOfARepeatedRequestNameTheirCauses() {
         try (Service s = start("/run/*")) {
             String url = s.url + "/run/" + store(() -> { });
             s.run(false, () -> {
+                assertTrue(StepsTest.post(url, Map.of("Assent-Op", "action")).body().contains("remove the path"));
                 var headers = new AssentPropagation(s.jta, List.of(Service.KEY)).beginCall("POST", URI.create(url)).headers();
                 assertEquals(200, StepsTest.post(url, headers).statusCode());
                 String refusal = StepsTest.post(url, headers).body();

@@ -98,7 +98,10 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
         CallThreads.setOutsideJoin(false);
         try {
             String header = request.getHeader(AssentPropagation.TRANSACTION_HEADER);
-            if (header == null) {
+            if (header == null && request.getHeader("Assent-Op") != null) {
+                throw new JoinException(400, "this path requires a transaction, but a participant's call has none: remove the "
+                        + "path from assent.propagation.required", null);
+            } else if (header == null) {
                 if (!hasRefused.getAndSet(true)) {
                     LOG.log(Level.WARNING, "A request to {0} is refused with 400, because it has no transaction. If its sender "
                             + "ignores that, the sender commits alone", formatHeader(request.getRequestURI()));

@@ -191,7 +191,8 @@ public final class JoinedSynchronizations implements AutoCloseable {
             if (hooks.needsCommit(each)) {
                 throw new JoinException(500, "cannot vote for the commit: a joined request commits after its response, and so "
                         + "cannot run the after-commit callback " + each.getClass().getName() + ", such as a "
-                        + "@TransactionalEventListener. Use the outbox, a declared step or a listener's phase BEFORE_COMMIT", null);
+                        + "@TransactionalEventListener. Use the outbox, a declared step or a listener's phase BEFORE_COMMIT",
+                        null);
             }
             try {
                 if (hooks.needsOutcome(each)) {

@@ -22,7 +22,7 @@ final class RequiredPaths {
 
     RequiredPaths(List<String> entries) {
         for (String entry : entries) {
-            if (!entry.matches("(?:" + OPTIONAL + ")?(?!.*/\\.[*+])/[^{}?\\\\\\[\\]^|]*")) { // it would never match
+            if (!entry.matches("(?:" + OPTIONAL + ")?(?!.*/\\.[*+])/[^{}?\\\\\\[\\]^|]*(?<!\\$)")) { // it would never match
                 throw new IllegalArgumentException("assent.propagation.required: '" + entry + "' is not a path such as /credit "
                         + "or /accounts/*/credit, in which * matches within a segment and ** any number of segments");
             }
