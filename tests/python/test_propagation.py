@@ -497,7 +497,7 @@ def report_of_paths(request, monkeypatch):
 def test_a_changing_request_to_a_path_that_is_not_listed_is_logged(report_of_paths, caller, service, caplog):
     with stacks.expect_report(report_of_paths, "does not require a transaction", caplog), caller.debit():
         caller.credit()
-    with stacks.expect_report(report_of_paths, "has no transaction", caplog):
+    with stacks.expect_report(report_of_paths if REQUIRED else "", "has no transaction", caplog):
         assert caller.credit().status_code == 200
     assert caller.read_balances() == (75, 150)
     service.then = lambda _: None
@@ -518,7 +518,7 @@ def test_the_warning_of_a_path_that_is_not_listed_names_its_entry(client, caplog
         app.mount("/sub", mounted)
         for owner in app, mounted:
             owner.add_middleware(assent.fastapi.JoinMiddleware, engines={"a": sqlalchemy.create_engine("sqlite://")},
-                                 client=client, key=KEY, required=settings.get("outer" if owner is app else "inner"))
+                                 client=client, key=KEY, required=settings.get("outer" if owner is app else "inner", ["/a"]))
         with stacks.expect_report("", "never", caplog), fastapi.testclient.TestClient(app) as http:
             assert [http.post(path).status_code for path in paths] == [200] * len(paths)
         return re.findall(r"POST (\S+) has no transaction", caplog.text)

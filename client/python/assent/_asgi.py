@@ -25,15 +25,7 @@ from ._handler import FinalResponse
 from ._handler_scope import get_handler_scope, watch_asgi_call
 from ._joined import JoinedRequest, Stack, record_exception
 from ._methods import replace_method
-from ._propagation import (
-    NO_TRANSACTION,
-    REFUSAL_HEADER,
-    TRANSACTION_HEADER,
-    Key,
-    RequiredPaths,
-    may_need_transaction,
-    read_keys,
-)
+from ._propagation import NO_TRANSACTION, REFUSAL_HEADER, TRANSACTION_HEADER, Key, RequiredPaths, read_keys
 from ._scope import Scope as RequestScope
 from ._scope import Strict, Surroundings, check_strict, current, enter_scope, install_hooks
 from ._steps import BODY_BYTES_MAX, PATH, Steps
@@ -220,7 +212,7 @@ class JoinMiddleware:
 
         async def check_and_send(message: Message) -> None:
             has_succeeded = 200 <= message.get("status", 0) < 400 and "route" in scope
-            if has_succeeded and self._engines and may_need_transaction(scope["method"], headers):
+            if has_succeeded and self._engines and self._required.expects_entry(scope["method"], headers):
                 self._report_unlisted(NO_TRANSACTION, scope)
             await send(message)
 

@@ -71,11 +71,6 @@ def read_keys(key: Key | None) -> list[bytes]:
     return keys
 
 
-def may_need_transaction(method: str, headers: Container[str]) -> bool:
-    """A participant's call is meant to commit by itself."""
-    return method not in SAFE_METHODS and OP_HEADER not in headers
-
-
 class RequiredPaths:
     """The paths that are served only within a transaction.  `*` matches within a segment, `**` any number of them."""
 
@@ -101,6 +96,10 @@ class RequiredPaths:
     @staticmethod
     def _translate(segment: str) -> str:
         return "(?:/[^/]+)*" if segment == "**" else "/" + "[^/]*".join(map(re.escape, re.split(r"\*+", segment)))
+
+    def expects_entry(self, method: str, headers: Container[str]) -> bool:
+        """For a request without a transaction.  A participant's call is meant to commit by itself."""
+        return bool(self._listed) and method not in SAFE_METHODS and OP_HEADER not in headers
 
     def report_unlisted(self, warning: str, method: str, path: str, route: str, values: Iterable[object]) -> None:
         """The warning names the entry to add, which is the path with `*` for the `values` of its route's parameters.

@@ -30,14 +30,7 @@ from ._handler import FinalResponse, Handler, wrap_view
 from ._handler_scope import HandlerScope, get_handler_scope, watch_asgi_call, watch_call, watch_wsgi_call
 from ._hook_threads import watch_shutdown
 from ._joined import JoinedRequest, Stack, record_exception
-from ._propagation import (
-    NO_TRANSACTION,
-    REFUSAL_HEADER,
-    TRANSACTION_HEADER,
-    RequiredPaths,
-    may_need_transaction,
-    read_keys,
-)
+from ._propagation import NO_TRANSACTION, REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths, read_keys
 from ._scope import LEVELS, Scope, Strict, Surroundings, background, check_strict, current, enter_scope, install_hooks
 from ._step_databases import DjangoAlias
 from ._steps import PATH, Steps
@@ -330,7 +323,8 @@ class JoinMiddleware:
             response[REFUSAL_HEADER] = refusal
             return response
         response = self._get_response(request)
-        if self._aliases and response.status_code < 400 and may_need_transaction(request.method, request.headers):
+        has_succeeded = response.status_code < 400
+        if has_succeeded and self._aliases and self._required.expects_entry(request.method, request.headers):
             self._report_unlisted(NO_TRANSACTION, request)
         return response
 
