@@ -129,6 +129,9 @@ static void seata_perform(struct run *r, uint32_t worker, const struct sut_node 
         return;
     }
     const char *status = seata_wire_status(&f);
+    /* A commit gets Finished after a rollback.  If the transaction is lost instead, its status shows that. */
+    if (strcmp(invoke->f, "commit") == 0 && strcmp(status, "none") == 0)
+        status = "ROLLING_BACK";
     done->type = OP_OK;
     done->value = json_string(status);
     if (strcmp(status, "COMMITTED") == 0 || strcmp(status, "ROLLED_BACK") == 0)
