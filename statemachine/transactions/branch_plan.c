@@ -2,7 +2,6 @@
  * written once. */
 #include <stdio.h>
 #include <stdlib.h>
-#include <strings.h>
 
 #include "common/codec/mask.h"
 #include "common/codec/service_url.h"
@@ -16,12 +15,6 @@
 #include "statemachine/transactions/txn_incarnation.h"
 
 /* ---- checking a branch of a command ---- */
-
-static bool has_prefix(struct assent_bytes text, const char *prefix)
-{
-    size_t n = strlen(prefix);
-    return text.size >= n && strncasecmp((const char *)text.base, prefix, n) == 0;
-}
 
 /* A method of a service that is called by gRPC: "grpc://HOST:PORT/package.Service/Method". */
 static bool url_names_method(struct assent_bytes url)
@@ -41,9 +34,10 @@ static bool url_names_method(struct assent_bytes url)
 
 static bool url_ok(const struct apply *a, struct assent_bytes url)
 {
-    bool http = (has_prefix(url, "http://") && url.size > 7) || (has_prefix(url, "https://") && url.size > 8);
-    bool grpc =
-        !http && a->level >= LEVEL_GRPC && (has_prefix(url, "grpc://") || has_prefix(url, "grpcs://"));
+    bool http = (bytes_have_prefix_nocase(url, "http://") && url.size > 7) ||
+                (bytes_have_prefix_nocase(url, "https://") && url.size > 8);
+    bool grpc = !http && a->level >= LEVEL_GRPC &&
+                (bytes_have_prefix_nocase(url, "grpc://") || bytes_have_prefix_nocase(url, "grpcs://"));
     struct service_url service;
     bool discovered = a->level >= LEVEL_DISCOVERY && service_url_parse(url, &service) &&
                       (!service.key_in_query || a->level >= LEVEL_KEY_IN_QUERY);
@@ -81,9 +75,9 @@ static bool header_reserved(struct assent_bytes name)
     static const char *const names[] = {"host",   "content-length", "transfer-encoding", "connection",
                                         "expect", "traceparent",    "upgrade",           "te"};
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
-        if (name.size == strlen(names[i]) && has_prefix(name, names[i]))
+        if (name.size == strlen(names[i]) && bytes_have_prefix_nocase(name, names[i]))
             return true;
-    return has_prefix(name, "assent-");
+    return bytes_have_prefix_nocase(name, "assent-");
 }
 
 /* A token of RFC 9110 5.6.2. */
