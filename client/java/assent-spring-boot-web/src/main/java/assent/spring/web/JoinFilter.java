@@ -76,8 +76,7 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
     /** A step needs no entry, because it refuses a request without a transaction itself. */
     private void warnOfUnlistedWrite(AssentPropagation.Joined joined, HttpServletRequest request) {
         String route = Objects.toString(request.getAttribute(PATTERN), "(no route)");
-        if (joined.writtenTables() != null && !required.matches(request) && !required.isOptional(request)
-                && unlistedRoutes.add(route)) {
+        if (joined.writtenTables() != null && unlistedRoutes.add(route)) {
             LOG.log(Level.WARNING, "A joined request to {0} writes, but its path does not require a transaction, so a request "
                     + "that loses its header commits by itself. " + LIST_PATH, route);
         }
@@ -112,18 +111,22 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
             if (propagation == null) {
                 throw new JoinException(403, "cannot join the transaction: assent.propagation.join is not enabled", null);
             }
+            boolean isRequired = required.matches(request);
+            boolean isOptional = required.isOptional(request);
             joined = propagation.join(header, request.getHeader(AssentPropagation.CLUSTER_HEADER), request.getMethod(),
                     listTargets(request));
             joined.noteWrittenTables(request.getHeader(AssentPropagation.WRITTEN_TABLES_HEADER));
             joined.setRoute(() -> request.getMethod() + " " + Objects.toString(request.getAttribute(PATTERN), "(no route)"));
             JoinedResponse buffer = new JoinedResponse(request, response, joined);
             try {
-                handle(joined, request, buffer, chain);
+                handle(joined, request, buffer, chain, isRequired, isOptional);
             } finally {
                 joined.rollBack();
                 setVote(joined, response);
             }
-            warnOfUnlistedWrite(joined, request);
+            if (!isRequired && !isOptional) {
+                warnOfUnlistedWrite(joined, request);
+            }
             buffer.send();
         } catch (JoinException e) {
             if (joined != null || e.getCause() != null) { // anybody could fill the log with the others
@@ -148,9 +151,8 @@ final class JoinFilter extends OncePerRequestFilter implements Ordered {
     }
 
     private void handle(AssentPropagation.Joined joined, HttpServletRequest request, JoinedResponse response,
-            FilterChain chain) throws ServletException, IOException, JoinException {
-        try (JoinedSynchronizations synchronizations = new JoinedSynchronizations(joined, hooks, required.matches(request),
-                required.isOptional(request))) {
+            FilterChain chain, boolean isRequired, boolean isOptional) throws ServletException, IOException, JoinException {
+        try (JoinedSynchronizations synchronizations = new JoinedSynchronizations(joined, hooks, isRequired, isOptional)) {
             request.setAttribute(JoinedSynchronizations.ATTRIBUTE, synchronizations);
             chain.doFilter(new SynchronousRequest(request, response, joined), response);
             response.conclude(synchronizations);
