@@ -139,6 +139,12 @@ test-brokers: build ## deliver to three Kafka brokers that fail in turn, with cl
 	@tests/brokers/kafka_cluster.py $(RELEASE)
 	@$(if $(PLUGINS),tests/brokers/delayed_exchange.py $(RELEASE) $(PLUGINS))
 
+.PHONY: test-application
+test-application: export APPLICATION_TESTS = $(value TESTS)
+test-application: programs ## compare the tests of another project without and with the Python or Java library (APP=/path TESTS='mvn test')
+	@deploy/setup.sh integration
+	@tests/applications/compare.py $(RELEASE) build '$(APP)' "$$APPLICATION_TESTS" $(OPTIONS)
+
 test-thread: build-thread ## run the tests labelled `threads` with TSan
 	@status=0; $(call run_tests,thread) -L threads || status=1; $(call summarize,thread); exit $$status
 
