@@ -37,13 +37,13 @@ def count_calls():
     import psycopg
     import pymysql
 
-    from assent._transport import Transport
+    import assent
 
     def count(owner, name, counter):
         original = getattr(owner, name)
         setattr(owner, name, lambda *args, **options: counts.update([counter]) or original(*args, **options))
 
-    count(Transport, "_send", "requests")
+    count(type(assent.Client("127.0.0.1:1")._transport), "_send", "requests")
     count(psycopg.Connection, "wait", "trips")
     count(pymysql.Connection, "_execute_command", "trips")
 

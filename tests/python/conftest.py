@@ -7,7 +7,9 @@ import servers
 from processes import until
 
 import assent
-from assent import _call_notes, _handler_scope, _rows, _unseen_writes
+from assent._base import handler_scope as _handler_scope
+from assent._databases import rows as _rows
+from assent._diagnostics import call_notes as _call_notes, unseen_writes as _unseen_writes
 
 _rows.CHECK_SECONDS = float("inf")  # some tests count statements
 

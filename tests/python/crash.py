@@ -14,9 +14,9 @@ import psycopg
 import pymysql
 
 import assent
-from assent._mysql import MySql
-from assent._postgresql import Psycopg
-from assent._transport import Transport
+from assent._databases.mysql import MySql
+from assent._databases.postgresql import Psycopg
+from assent._protocol.transport import Transport
 
 
 def transfer(plan, xid, last, timeout_ms):

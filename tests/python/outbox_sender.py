@@ -14,8 +14,8 @@ import sqlalchemy
 from sqlalchemy import orm
 
 import assent
-from assent._outbox_sqlalchemy import SessionSender
-from assent._transport import Transport
+from assent._integrations.sqlalchemy.outbox import SessionSender
+from assent._protocol.transport import Transport
 
 
 def place_order(plan, resource, url, account, last):

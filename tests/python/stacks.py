@@ -28,7 +28,7 @@ from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 
 import assent
-from assent._scope import warn_once
+from assent._base.scope import warn_once
 
 django.conf.settings.configure(ALLOWED_HOSTS=["*"], DATABASES={"default": {}}, SECRET_KEY="test",
                                MIDDLEWARE=["django.middleware.csrf.CsrfViewMiddleware"])

@@ -17,8 +17,8 @@ import time
 import types
 import wsgiref.simple_server
 
-from assent._database import Database
-from assent._transport import Transport
+from assent._databases.database import Database
+from assent._protocol.transport import Transport
 
 FRAMEWORK, PLAN = sys.argv[1], json.loads(sys.argv[2])
 CHANGE = "update account set balance = balance + {1} where id = '{0}'"

@@ -16,7 +16,8 @@ import servers
 from processes import PATIENCE_S, until
 
 import assent
-from assent import Step, _cluster, _transport
+from assent import Step
+from assent._protocol import cluster as _cluster, transport as _transport
 
 BUILD = os.environ["ASSENT_BUILD_DIR"]
 

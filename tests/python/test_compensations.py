@@ -13,9 +13,9 @@ from test_guard import UNSIGNED, make_request
 from test_steps import for_kinds
 
 import assent
-from assent import _call_sites
-from assent._blocking import run
-from assent._step_checks import Trial
+from assent._diagnostics import call_sites as _call_sites
+from assent._base.blocking import run
+from assent._steps.checks import Trial
 
 client, shop = test_steps.client, test_steps.shop
 

@@ -21,7 +21,8 @@ from test_guard import make_request
 
 import assent
 import assent.httpx
-from assent import _postgresql, _scope
+from assent._base import scope as _scope
+from assent._databases import postgresql as _postgresql
 
 STACKS = pytest.mark.parametrize("stack", [stack for stack in stacks.list_stacks() if stack.server != "mysql"], ids=str)
 DRIVERS = [stack for stack in STACKS.args[1]
@@ -614,7 +615,7 @@ def test_a_connection_of_psycopg2_that_precedes_the_first_block_is_watched(postg
         guard.create_table(own)
         with guard.consume(own, {{"id": "1"}}, consumer="credits"):
             other.cursor().copy_expert("copy account to stdout", io.StringIO())
-            assent._scope.log.warning("read")
+            assent._base.scope.log.warning("read")
             other.cursor().copy_from(io.StringIO("copied\\t0"), "account")"""
     log = subprocess.run([sys.executable, "-c", program], check=True, capture_output=True, text=True, timeout=90).stderr
     assert log.startswith("read\na block writes through a driver's connection that is not part of it")

@@ -12,7 +12,7 @@ from processes import until
 from test_propagation import Caller, for_services
 
 import assent
-from assent import _lock_waits
+from assent._transactions import lock_waits as _lock_waits
 
 caller, client, service = test_propagation.caller, test_propagation.client, test_propagation.service
 

@@ -17,11 +17,12 @@ import stacks
 from servers import execute
 
 import assent
-from assent import _call, _rows
-from assent._blocking import run
-from assent._guard import parse_key
-from assent._guarded_block import run_transaction
-from assent._local import open_local
+from assent._base import call as _call
+from assent._databases import rows as _rows
+from assent._base.blocking import run
+from assent._participants.guard import parse_key
+from assent._participants.guarded_block import run_transaction
+from assent._databases.local import open_local
 
 KEY = "0123456789abcdef"
 UNSIGNED = assent.Guard(key=None)

@@ -33,8 +33,10 @@ import assent
 import assent.django
 import assent.fastapi
 import assent.flask
-from assent import _guarded_block, _handler_scope, _held_blocks, _unseen_writes
-from assent._blocking import run
+from assent._base import handler_scope as _handler_scope
+from assent._diagnostics import unseen_writes as _unseen_writes
+from assent._participants import guarded_block as _guarded_block, held_blocks as _held_blocks
+from assent._base.blocking import run
 
 participant = test_responses.participant
 FRAMEWORKS = ["django-alias-psycopg", "django-alias-mysqlclient", "flask-session-pymysql", "fastapi-session-asyncpg"]

@@ -23,8 +23,9 @@ from test_responses import KINDS, respond_inside
 import assent.django
 import assent.fastapi
 import assent.sqlalchemy
-from assent import _django, _guarded_block
-from assent._blocking import run
+from assent._integrations.django import local as _django
+from assent._participants import guarded_block as _guarded_block
+from assent._base.blocking import run
 
 participant = test_responses.participant
 do_work = respond_inside(200)

@@ -17,7 +17,7 @@ from stacks import enter, resolve
 from test_guard import make_request
 
 import assent
-from assent import _database, _deadlines, _drivers, _mysql, _postgresql, _sqlite
+from assent._databases import database as _database, deadlines as _deadlines, drivers as _drivers, mysql as _mysql, postgresql as _postgresql, sqlite as _sqlite
 
 POINTS_MAX = 300
 

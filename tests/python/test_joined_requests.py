@@ -29,8 +29,9 @@ from test_scope import READ, UPDATE
 
 import assent
 import assent.requests
-from assent import _joined, _unseen_writes
-from assent._blocking import run
+from assent._diagnostics import unseen_writes as _unseen_writes
+from assent._services import joined as _joined
+from assent._base.blocking import run
 
 caller, client, service = test_propagation.caller, test_propagation.client, test_propagation.service
 SEVERAL = "has several local transactions"

@@ -19,8 +19,8 @@ from test_propagation import for_services
 from test_scope import READ, UPDATE
 
 import assent
-from assent import _joined
-from assent._blocking import run
+from assent._services import joined as _joined
+from assent._base.blocking import run
 
 caller, client, service = test_propagation.caller, test_propagation.client, test_propagation.service
 WRITING_QUERY = "with created as (insert into account values ('outside', 0) returning 1) select * from created"

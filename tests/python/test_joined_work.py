@@ -32,7 +32,9 @@ from test_stacks import admin, mysql_resource  # noqa: F401
 
 import assent
 import assent.fastapi
-from assent import _django_caches, _scope, _sql_text, _unseen_writes
+from assent._base import scope as _scope
+from assent._databases import sql_text as _sql_text
+from assent._diagnostics import django_caches as _django_caches, unseen_writes as _unseen_writes
 
 caller, client = test_joined_requests.caller, test_joined_requests.client
 no_atomic_requests, service = test_joined_requests.no_atomic_requests, test_joined_requests.service
@@ -337,13 +339,13 @@ def test_a_caller_can_use_its_own_table_again_after_a_request(caller, service):
 
 @for_services("fastapi-psycopg", "fastapi-pymysql")
 def test_a_callers_lock_outlasts_the_commit_of_its_request(caller, service, monkeypatch):
-    async def commit(local, original=assent._local.Local.commit):
+    async def commit(local, original=assent._databases.local.Local.commit):
         seen.append(service.server.balance(caller.account))
         await original(local)
 
     seen = []
-    monkeypatch.setattr(assent._transaction, "FINISH_MS", 30_000)  # a busy machine must not end the wait
-    monkeypatch.setattr(assent._local.Local, "commit", commit)
+    monkeypatch.setattr(assent._transactions.transaction, "FINISH_MS", 30_000)  # a busy machine must not end the wait
+    monkeypatch.setattr(assent._databases.local.Local, "commit", commit)
     for _ in range(10):
         with caller.debit():
             assert caller.credit(1).status_code == 200

@@ -25,8 +25,9 @@ from test_propagation import KEY, for_services
 import assent
 import assent.requests
 import assent.sqlalchemy
-from assent import _outbox_prepared, _transaction
-from assent._blocking import run
+from assent._outbox import prepared as _outbox_prepared
+from assent._transactions import transaction as _transaction
+from assent._base.blocking import run
 
 client, service, caller = test_propagation.client, test_propagation.service, test_propagation.caller
 participant, receiver, remove_tables = test_responses.participant, test_outbox.receiver, test_outbox.remove_tables
@@ -405,7 +406,7 @@ def test_uvicorn_waits_for_the_hooks_of_joined_requests(client, resources, caplo
 
 def test_the_exit_of_a_process_names_the_hooks_for_which_it_waits():
     """As in a worker of gunicorn, which is killed after its graceful timeout."""
-    program = "import threading, assent._hook_threads as hooks; hooks.start_hooks(threading.main_thread().join, 'order-7')"
+    program = "import threading, assent._databases.hook_threads as hooks; hooks.start_hooks(threading.main_thread().join, 'order-7')"
     ended = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=120, check=True)
     assert "waits for the hooks of 1 joined requests" in ended.stderr and "order-7" in ended.stderr
 
@@ -415,13 +416,13 @@ def test_a_later_request_names_the_hooks_that_a_killed_process_has_lost(client, 
     def send():
         with client.transaction(wait=90):
             assert http.post("/hook").status_code == 200
-        until(lambda: not assent._hook_threads.list_xids(), "the hooks have ended")
+        until(lambda: not assent._databases.hook_threads.list_xids(), "the hooks have ended")
 
     service, lost = test_propagation.Service(f"django-{kind}", client, *resources), []
     service.then = lambda alias: django.db.transaction.on_commit(int, alias)
     with service.serve_django(kind) as url, test_propagation.create_http(url) as http:
         with monkeypatch.context() as patch:
-            patch.setattr("assent._global_block.start_hooks", lambda _, xid: lost.append(xid))
+            patch.setattr("assent._transactions.global_block.start_hooks", lambda _, xid: lost.append(xid))
             send()
         for report in "", "logged":
             with expect_report(report, f"the hooks of {lost[0]!r} have not finished", caplog):
@@ -436,7 +437,7 @@ def test_only_lost_hooks_are_named_without_the_privilege_delete(postgresql, capl
         connection.execute("create temporary table owed (like assent_branch including all)")
         connection.execute("grant select, update on owed to pg_monitor")
         for xid in "lost", "first", "second":
-            pending = assent._hook_threads.PendingHooks("owed", xid, -9)
+            pending = assent._databases.hook_threads.PendingHooks("owed", xid, -9)
             connection.execute("insert into owed values ('assent-hooks', %s, 2, 0)", [pending._branch])
             connection.execute("set role pg_monitor")
             if xid != "lost":

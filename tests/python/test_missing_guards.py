@@ -35,8 +35,9 @@ import assent.fastapi
 import assent.flask
 import assent.httpx
 import assent.requests
-from assent import _call_sites, _guard
-from assent._handler_scope import HandlerScope
+from assent._diagnostics import call_sites as _call_sites
+from assent._participants import guard as _guard
+from assent._base.handler_scope import HandlerScope
 
 
 @pytest.fixture

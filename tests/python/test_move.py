@@ -9,7 +9,7 @@ from moves import NAMESPACE, move, start_pair
 from processes import PATIENCE_S
 
 import assent
-from assent import _transport
+from assent._protocol import transport as _transport
 
 
 def test_a_client_follows_its_namespace(postgresql, caplog, monkeypatch):

@@ -24,7 +24,7 @@ from stacks import Account, Django, Session, Stack, enter, resolve
 
 import assent
 import assent.sqlalchemy
-from assent import _local
+from assent._databases import local as _local
 
 STACKS = [Stack(Session, "psycopg", "postgresql"), Stack(Session, "asyncpg", "postgresql"),
           Stack(Session, "pymysql", "mariadb"), Stack(Session, "aiomysql", "mariadb"),
@@ -504,7 +504,7 @@ def test_an_account_without_the_privilege_prepares_its_messages(assent_client, r
 @pytest.mark.parametrize("name", ["postgresql", "mariadb", *(["mysql"] if os.environ.get("ASSENT_ALL_STACKS") else [])])
 def test_a_transaction_that_is_older_than_all_tables_can_send(request, assent_client, receiver, name, monkeypatch):
     """It prepares its message, with a warning.  On MariaDB a send also leaves the last generated id alone."""
-    monkeypatch.setattr("assent._outbox.warn_once", (warnings := []).append)
+    monkeypatch.setattr("assent._outbox.outbox.warn_once", (warnings := []).append)
     server, database, xids = request.getfixturevalue(name), f"new{secrets.token_hex(4)}", []
     server.run(f"create database {database}")
     assent_client.request("PUT", f"resource/{database}", server.resource | {"database": database})
@@ -541,7 +541,7 @@ def test_a_prepared_message_that_the_cluster_has_lost_is_reported(resources, rec
 def test_senders_insert_rows_while_their_table_changes_its_cluster(assent_client, resources, receiver, proxy, status, code,
                                                                    monkeypatch):
     """The proxy stands for the former cluster.  One sender has used the table before, and one starts during the move."""
-    monkeypatch.setattr("assent._outbox.ASK_SECONDS", 0.2)
+    monkeypatch.setattr("assent._outbox.outbox.ASK_SECONDS", 0.2)
     with assent.Client(proxy.url, namespace=assent_client._transport.namespace, timeout=90) as client:
         for server in resources:
             def send(outbox, number):

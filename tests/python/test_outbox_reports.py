@@ -235,7 +235,7 @@ def test_a_session_that_tasks_share_is_reported(run, caplog):
 
 def test_closing_a_session_with_messages_is_reported(assent_client, resources, receiver, monkeypatch):
     """Closing is a way to discard other writes.  Without any, after a commit, it can only be a mistake."""
-    monkeypatch.setattr("assent._outbox_sqlalchemy.warn_once", (warnings := []).append)
+    monkeypatch.setattr("assent._integrations.sqlalchemy.outbox.warn_once", (warnings := []).append)
     for server in resources:
         outbox = assent.Outbox(assent_client, server.name)
         assent_client.request("POST", f"resource/{server.name}/outbox/create")
@@ -336,7 +336,7 @@ def test_an_update_that_sqlalchemy_skips_is_reported(assent_client, resources, r
                 session.flush()
                 outbox.send(session, receiver.url, balance, key=key)
 
-    monkeypatch.setattr("assent._outbox.warn_once", (warnings := []).append)
+    monkeypatch.setattr("assent._outbox.outbox.warn_once", (warnings := []).append)
     resources[0].run("insert into account values (%s, 0)", [account_id := secrets.token_hex(8)])
     assign(1)
     assign(1, with_for_update=True)

@@ -21,8 +21,9 @@ from test_propagation import for_services
 from test_steps import finish, for_kinds
 
 import assent
-from assent import _call_notes, _handler, _step_audit
-from assent._blocking import run
+from assent._base import handler as _handler
+from assent._diagnostics import call_notes as _call_notes, step_audit as _step_audit
+from assent._base.blocking import run
 
 caller, client, service = test_joined_requests.caller, test_joined_requests.client, test_joined_requests.service
 engine, settings, shop = test_compensations.engine, test_strict_all.settings, test_steps.shop

@@ -19,9 +19,9 @@ from test_propagation import KEY
 import assent
 import assent.httpx
 import assent.requests
-from assent import _plain_requests
-from assent._blocking import run
-from assent._step_checks import Trial
+from assent._diagnostics import plain_requests as _plain_requests
+from assent._base.blocking import run
+from assent._steps.checks import Trial
 
 
 async def send_async(method, url):

@@ -37,8 +37,11 @@ import assent
 import assent.fastapi
 import assent.httpx
 import assent.requests
-from assent import _blocking, _joined, _local, _lock_waits, _propagation
-from assent._scope import warn_once
+from assent._base import blocking as _blocking
+from assent._databases import local as _local
+from assent._services import joined as _joined, propagation as _propagation
+from assent._transactions import lock_waits as _lock_waits
+from assent._base.scope import warn_once
 
 KEY = "k" * 32
 HEADER = "Assent-Transaction"

@@ -31,7 +31,7 @@ import assent
 import assent.django
 import assent.fastapi
 import assent.flask
-from assent._blocking import run
+from assent._base.blocking import run
 
 
 class Participant:

@@ -18,9 +18,10 @@ from test_joined_requests import run_locally
 from test_propagation import KINDS, for_services
 from test_scope import UPDATE
 
-from assent import _local, _sql_text, _unseen_writes
-from assent._blocking import run
-from assent._scope import warn_once
+from assent._databases import local as _local, sql_text as _sql_text
+from assent._diagnostics import unseen_writes as _unseen_writes
+from assent._base.blocking import run
+from assent._base.scope import warn_once
 
 caller, client, service = test_strict_all.caller, test_strict_all.client, test_strict_all.service
 settings = test_strict_all.settings

@@ -25,8 +25,8 @@ from test_stacks import admin, mysql_resource  # noqa: F401
 
 import assent
 import assent.sqlalchemy
-from assent import _scope
-from assent._blocking import run
+from assent._base import scope as _scope
+from assent._base.blocking import run
 
 STACKS = [stack for stack in stacks.list_stacks() if stack.server != "sqlite"]
 SESSIONS = [Stack(stacks.Session, "psycopg", "postgresql"), Stack(stacks.Session, "aiomysql", "mariadb")]

@@ -23,8 +23,8 @@ from stacks import Stack, enter, resolve
 from test_guard import make_request
 
 import assent
-from assent._blocking import run
-from assent._scope import warn_once
+from assent._base.blocking import run
+from assent._base.scope import warn_once
 
 ROUTINES = {
     "postgresql": ["create or replace function credit(k text) returns int language sql as "

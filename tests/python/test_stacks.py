@@ -17,9 +17,9 @@ from stacks import Django, Session, enter, resolve
 from test_guard import make_request
 
 import assent
-from assent import _local
-from assent._rows import Rows
-from assent._transport import Transport
+from assent._databases import local as _local
+from assent._databases.rows import Rows
+from assent._protocol.transport import Transport
 
 STACKS = stacks.list_stacks()
 # What the application does between the two parts, and after the second.

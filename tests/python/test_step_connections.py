@@ -23,7 +23,8 @@ from test_steps import MAIN, expect_loss, finish, for_kinds
 
 import assent
 import assent.fastapi
-from assent import _database, _lock_waits
+from assent._databases import database as _database
+from assent._transactions import lock_waits as _lock_waits
 
 client, shop = test_steps.client, test_steps.shop
 
@@ -236,7 +237,7 @@ def test_a_workers_write_fails_its_step(shop, client, caplog, monkeypatch):
             engine, requested = getattr(shop, "engine", None), threading.Event()
             waiting = workers.pool.submit(lambda: requested.wait(120) and write())
             shop.inside["saga"] = lambda _: requested.set() or waiting.exception()
-            monkeypatch.setattr(assent._scope.background, "_reported", set())
+            monkeypatch.setattr(assent._base.scope.background, "_reported", set())
             with stacks.expect_report("logged", "a thread without a request", caplog), client.transaction():
                 shop.send((shop.saga, 10))
 

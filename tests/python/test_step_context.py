@@ -11,8 +11,8 @@ import sqlalchemy
 import stacks
 
 import assent
-from assent._blocking import run
-from assent._step_checks import Trial
+from assent._base.blocking import run
+from assent._steps.checks import Trial
 
 FARE = 1
 SURGE = contextvars.ContextVar("surge", default=1)

@@ -14,9 +14,9 @@ from stacks import enter, resolve
 from test_steps import finish
 
 import assent
-from assent._blocking import run
-from assent._guarded_block import GuardedBlock
-from assent._local import open_local
+from assent._base.blocking import run
+from assent._participants.guarded_block import GuardedBlock
+from assent._databases.local import open_local
 
 client, shop = test_steps.client, test_steps.shop
 CHANGE = "update account set balance = balance + 1 where id = '{}'"

@@ -25,9 +25,10 @@ import assent
 import assent.django
 import assent.fastapi
 import assent.testing
-from assent import _sqlalchemy, _step_audit
-from assent._blocking import run
-from assent._step_checks import Trial
+from assent._diagnostics import step_audit as _step_audit
+from assent._integrations.sqlalchemy import local as _sqlalchemy
+from assent._base.blocking import run
+from assent._steps.checks import Trial
 
 ENGINE = sqlalchemy.create_engine("sqlite://")
 

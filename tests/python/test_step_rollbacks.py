@@ -16,7 +16,7 @@ from test_steps import for_kinds
 
 import assent
 import assent.django
-from assent import _transaction
+from assent._transactions import transaction as _transaction
 
 shop, client = test_steps.shop, test_steps.client
 

@@ -16,7 +16,8 @@ from test_propagation import KEY
 from test_steps import KINDS, MAIN, finish, for_kinds
 
 import assent
-from assent import _postgresql, _transaction
+from assent._databases import postgresql as _postgresql
+from assent._transactions import transaction as _transaction
 
 client, shop = test_steps.client, test_steps.shop
 

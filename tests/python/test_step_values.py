@@ -26,7 +26,7 @@ from test_propagation import KEY, create_http
 import assent
 import assent.fastapi
 import assent.testing
-from assent import _values
+from assent._steps import values as _values
 
 ENGINE = sqlalchemy.create_engine("sqlite://")
 

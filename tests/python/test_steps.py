@@ -37,7 +37,7 @@ import assent
 import assent.django
 import assent.fastapi
 import assent.testing
-from assent._blocking import run
+from assent._base.blocking import run
 
 KINDS = ["fastapi-psycopg-postgresql", "fastapi-asyncpg-postgresql", "fastapi-pymysql-mariadb", "fastapi-aiomysql-mariadb",
          "fastapi-sqlite3-sqlite", "driver-psycopg-postgresql", "wsgi-psycopg-postgresql", "asgi-mysqlclient-mariadb",

@@ -23,7 +23,9 @@ from test_scope import READ, UPDATE
 
 import assent
 import assent.fastapi
-from assent import _joined, _propagation, _scope, _unseen_writes
+from assent._base import scope as _scope
+from assent._diagnostics import unseen_writes as _unseen_writes
+from assent._services import joined as _joined, propagation as _propagation
 
 caller, client, service = test_joined_requests.caller, test_joined_requests.client, test_joined_requests.service
 no_atomic_requests = test_joined_requests.no_atomic_requests

@@ -21,7 +21,8 @@ from sqlalchemy.ext.asyncio import create_async_engine
 
 import assent
 import assent.sqlalchemy
-from assent import _resource, _transaction
+from assent._databases import resource as _resource
+from assent._transactions import transaction as _transaction
 
 MODES = pytest.mark.parametrize("mode", ["XA", "AT"])
 COMMIT = "transaction/commit"
@@ -165,13 +166,13 @@ def test_a_lock_after_the_snapshot_is_logged(client, bank, caplog, side):
     ("a lock; b lock; a read; b read; a write; b write", 1, "reads and writes each of mariadb and postgresql"),
     ("b share; a write", 1, "ends at the prepare"), ("b read; a lock; b read; b write", 0, "older than the lock")])
 def test_a_lock_outlasts_the_work_that_it_protects(client, bank, caplog, monkeypatch, mode, statements, last, message):
-    async def commit(local, original=assent._local.Local.commit):
+    async def commit(local, original=assent._databases.local.Local.commit):
         committed.append(local.handle)
         await original(local)
 
     read, committed = f"select balance from account where id = '{bank.account}'", []
     sql = {"read": read, "lock": f"{read} for update", "share": f"{read} lock in share mode", "write": bank.sql(1)}
-    monkeypatch.setattr(assent._local.Local, "commit", commit)
+    monkeypatch.setattr(assent._databases.local.Local, "commit", commit)
     with stacks.expect_report("logged" if message else "", message or "SELECT FOR UPDATE", caplog):
         with client.transaction(mode, strict="all", wait=90) as tx:
             for server, connection in zip(bank.servers, bank.connections):
@@ -187,7 +188,7 @@ def test_a_view_does_not_hide_an_old_snapshot(client, bank, caplog):
 
     server, connection = bank.servers[1], bank.connections[1]
     server.run("create or replace view balances as select * from account")
-    assent._unseen_writes.views.clear()
+    assent._diagnostics.unseen_writes.views.clear()
     engine = stacks.Connection("pymysql", server).create_engine()
     step = assent.Steps(engine, url="http://127.0.0.1:9", key="k" * 32).saga_step(compensate=credit)(credit)
     try:
@@ -298,7 +299,7 @@ def test_at_covers_every_write_of_the_local_transaction(client, bank, monkeypatc
 
     # PostgreSQL refuses its commit, which follows that of MariaDB.
     postgresql.run("create table stray (n int)")
-    monkeypatch.setattr(assent._mysql.MySql, "check_at", check_and_write)
+    monkeypatch.setattr(assent._databases.mysql.MySql, "check_at", check_and_write)
     with pytest.raises(psycopg.Error, match="stray"), client.transaction("AT") as tx:
         tx.join(mariadb.name, connection)
         execute(connection, "update account set balance = balance + 1")

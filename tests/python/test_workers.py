@@ -21,8 +21,8 @@ from test_steps import for_kinds
 
 import assent
 import assent.fastapi
-from assent._blocking import run
-from assent._step_checks import Trial
+from assent._base.blocking import run
+from assent._steps.checks import Trial
 
 client, shop = test_steps.client, test_steps.shop
 OUTLIVES = "is still running after its end"

@@ -3,15 +3,15 @@
 import importlib as _importlib
 import sys as _sys
 
-from ._call import Call, Request
-from ._client import AsyncClient, Branch, Client, Step, VectorStamp
+from ._base.call import Call, Request
+from ._base.scope import accept_warnings, outside
 from ._errors import AlreadyCommitted, Error, OutcomeUnknown, Refused
-from ._guard import AsyncGuard, Guard
-from ._outbox import AsyncOutbox, Outbox
-from ._scope import accept_warnings, outside
-from ._state import State
-from ._steps import Steps, get_step_id
-from ._transaction import AsyncTransaction, Transaction
+from ._outbox.outbox import AsyncOutbox, Outbox
+from ._participants.guard import AsyncGuard, Guard
+from ._protocol.state import State
+from ._steps.steps import Steps, get_step_id
+from ._transactions.client import AsyncClient, Branch, Client, Step, VectorStamp
+from ._transactions.transaction import AsyncTransaction, Transaction
 
 __version__ = "0.4.0"
 

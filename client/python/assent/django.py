@@ -22,19 +22,29 @@ from django.views.decorators.csrf import csrf_exempt
 from django.views.generic.edit import BaseDeleteView, FormMixin
 
 from . import Client, Refused, Request, Transaction
-from ._blocking import run
-from ._call import read_asgi_target, read_wsgi_target
-from ._django_caches import watch_caches
-from ._django_hooks import replace_method
-from ._handler import FinalResponse, Handler, wrap_view
-from ._handler_scope import HandlerScope, get_handler_scope, watch_asgi_call, watch_call, watch_wsgi_call
-from ._hook_threads import watch_shutdown
-from ._joined import JoinedRequest, Stack, record_exception
-from ._propagation import NO_TRANSACTION, REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths, read_keys
-from ._scope import LEVELS, Scope, Strict, Surroundings, background, check_strict, current, enter_scope, install_hooks
-from ._step_databases import DjangoAlias
-from ._steps import PATH, Steps
-from ._unseen_writes import Policy, check_policy
+from ._base.blocking import run
+from ._base.call import read_asgi_target, read_wsgi_target
+from ._base.handler import FinalResponse, Handler, wrap_view
+from ._base.handler_scope import HandlerScope, get_handler_scope, watch_asgi_call, watch_call, watch_wsgi_call
+from ._base.scope import (
+    LEVELS,
+    Scope,
+    Strict,
+    Surroundings,
+    background,
+    check_strict,
+    current,
+    enter_scope,
+    install_hooks,
+)
+from ._databases.hook_threads import watch_shutdown
+from ._diagnostics.django_caches import watch_caches
+from ._diagnostics.unseen_writes import Policy, check_policy
+from ._integrations.django.hooks import replace_method
+from ._services.joined import JoinedRequest, Stack, record_exception
+from ._services.propagation import NO_TRANSACTION, REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths, read_keys
+from ._steps.databases import DjangoAlias
+from ._steps.steps import PATH, Steps
 
 __all__ = ["JoinMiddleware", "participant", "read_request", "saga_step", "tcc_step"]
 
@@ -147,7 +157,7 @@ def _process_exception(original: Callable[..., Any], handler: Any, exception: Ex
     return original(handler, exception, request)
 
 
-install_hooks("._django_overwrites")  # a participant may load objects before its first block
+install_hooks("._integrations.django.overwrites")  # a participant may load objects before its first block
 replace_method(WSGIHandler, "__call__", _serve_wsgi)
 replace_method(ASGIHandler, "handle", _serve_asgi)
 replace_method(BaseHandler, "make_view_atomic", _wrap_any_view)

@@ -14,15 +14,15 @@ import fastapi.routing
 from starlette.types import Message, Receive, Scope, Send
 
 from . import Refused, Request
-from ._asgi import JoinMiddleware, replace_call, serve_alone
-from ._asgi import read_request as _convert_request
-from ._early_effects import run_tasks
-from ._error_responses import check_returned_error
-from ._handler import FinalResponse, Handler, current_handler, wrap_view
-from ._handler_scope import get_handler_scope
-from ._methods import replace_method
-from ._propagation import REFUSAL_HEADER
-from ._scope import LEVELS, current
+from ._base.handler import FinalResponse, Handler, current_handler, wrap_view
+from ._base.handler_scope import get_handler_scope
+from ._base.methods import replace_method
+from ._base.scope import LEVELS, current
+from ._diagnostics.early_effects import run_tasks
+from ._diagnostics.error_responses import check_returned_error
+from ._integrations.asgi import JoinMiddleware, replace_call, serve_alone
+from ._integrations.asgi import read_request as _convert_request
+from ._services.propagation import REFUSAL_HEADER
 
 __all__ = ["Incoming", "JoinMiddleware"]
 

@@ -8,12 +8,12 @@ from typing import Any
 import flask
 
 from . import Refused, Request
-from ._call import read_wsgi_target
-from ._error_responses import read_status
-from ._handler import FinalResponse, Handler, wrap_view
-from ._handler_scope import get_handler_scope, watch_wsgi_call
-from ._methods import replace_method
-from ._propagation import REFUSAL_HEADER
+from ._base.call import read_wsgi_target
+from ._base.handler import FinalResponse, Handler, wrap_view
+from ._base.handler_scope import get_handler_scope, watch_wsgi_call
+from ._base.methods import replace_method
+from ._diagnostics.error_responses import read_status
+from ._services.propagation import REFUSAL_HEADER
 
 __all__ = ["participant", "read_request"]
 

@@ -7,11 +7,11 @@ from typing import Any, TypeVar
 
 import httpx
 
-from ._blocking import call_application, resolve, run
-from ._methods import replace_method
-from ._outgoing import Message, ServiceCall, Services, check_unjoined, decode_body
-from ._plain_requests import send_intercepted
-from ._propagation import Key
+from ._base.blocking import call_application, resolve, run
+from ._base.methods import replace_method
+from ._diagnostics.plain_requests import send_intercepted
+from ._services.outgoing import Message, ServiceCall, Services, check_unjoined, decode_body
+from ._services.propagation import Key
 
 __all__ = ["intercept"]
 

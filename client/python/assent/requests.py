@@ -7,12 +7,12 @@ from typing import Any, TypeVar, cast
 import httpx
 import requests
 
-from ._blocking import run
-from ._methods import replace_method
-from ._outgoing import Message, ServiceCall, Services, check_unjoined, decode_body
-from ._plain_requests import send_intercepted
-from ._propagation import Key
-from ._scope import warn_once
+from ._base.blocking import run
+from ._base.methods import replace_method
+from ._base.scope import warn_once
+from ._diagnostics.plain_requests import send_intercepted
+from ._services.outgoing import Message, ServiceCall, Services, check_unjoined, decode_body
+from ._services.propagation import Key
 
 __all__ = ["intercept"]
 

@@ -9,11 +9,11 @@ from sqlalchemy import Engine, event, exc, util
 from sqlalchemy.orm import Session, SessionTransaction, make_transient
 
 from . import AsyncTransaction, Transaction
+from ._base.scope import REMEDY, Block, log, report_doubt, warn_once
+from ._base.single_use import note_use
+from ._databases.savepoints import has_changes
 from ._errors import OutcomeUnknown, add_note, wrap_hook_errors
-from ._savepoints import has_changes
-from ._scope import REMEDY, Block, log, report_doubt, warn_once
-from ._single_use import note_use
-from ._sqlalchemy_internals import (
+from ._integrations.sqlalchemy.internals import (
     JOINED,
     Connect,
     DeferredHooks,
@@ -22,7 +22,7 @@ from ._sqlalchemy_internals import (
     has_after_commit,
     intercept_connect,
 )
-from ._transaction import BaseTransaction
+from ._transactions.transaction import BaseTransaction
 
 if TYPE_CHECKING:  # the import needs greenlet
     from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession

@@ -18,7 +18,7 @@ import httpx
 import pytest
 
 from . import Client
-from ._step_checks import check_steps, check_steps_async
+from ._steps.checks import check_steps, check_steps_async
 
 __all__ = ["Node", "assent_client", "assent_node", "check_steps", "check_steps_async"]
 

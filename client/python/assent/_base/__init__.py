@@ -1,0 +1,1 @@
+"""What all other packages use: scopes, calls and handlers."""

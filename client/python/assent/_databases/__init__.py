@@ -1,0 +1,1 @@
+"""Local transactions on drivers' connections."""

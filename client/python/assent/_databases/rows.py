@@ -1,0 +1,349 @@
+"""The guard rows of one call.  docs/reference/branch-identity.md specifies the steps; client/guard/ has them in C."""
+
+import contextlib
+import re
+import secrets
+import time
+from typing import NamedTuple
+
+from .._base.call import Call, make_scoped_key, parse_begin_token
+from .._base.scope import warn_once
+from .._errors import Error
+from .database import Database
+from .foreign import read_error_code
+from .postgresql import PostgreSql
+
+TRIED, CONFIRMED, CANCELLED, TOMBSTONE, SHARED, UNBOUND, RETRIABLE = range(1, 8)
+# A negative state is that of work which has begun and not finished.  Only a commit inside the block stores one.
+CLAIMED = 1  # the token of a plain row that belongs to a scoped row
+
+# The state in which an operation leaves a branch that has none.
+FIRST_STATES = {
+    **dict.fromkeys(("try", "action", "prepare"), TRIED),
+    **dict.fromkeys(("confirm", "commit"), UNBOUND),
+    **dict.fromkeys(("cancel", "compensate", "rollback", "query"), TOMBSTONE),
+}
+# By the branch's state, then by the operation's first state.
+VERDICTS = {
+    None: {TRIED: "RUN", UNBOUND: "NO_TRY", TOMBSTONE: "EMPTY"},
+    TRIED: {TRIED: "DUPLICATE", UNBOUND: "RUN", TOMBSTONE: "RUN"},
+    CONFIRMED: {TRIED: "DUPLICATE", UNBOUND: "DUPLICATE", TOMBSTONE: "CONFLICT"},
+    CANCELLED: {TRIED: "LATE", UNBOUND: "CONFLICT", TOMBSTONE: "DUPLICATE"},
+    TOMBSTONE: {TRIED: "LATE", UNBOUND: "CONFLICT", TOMBSTONE: "DUPLICATE"},
+}
+
+# Saves a round trip on PostgreSQL.  The drivers spend time on each parameter and each column of the result.
+UPSERT_BOTH = f"""with scoped as (
+    insert into {{table}} as b (xid, branch, state, token) values (?, ?, {SHARED}, ?)
+    on conflict (xid, branch) do update set calls = b.calls + 1 returning state, token, calls, branch
+    {PostgreSql.DURABLE}
+), plain as (
+    insert into {{table}} as b (xid, branch, state, token)
+    select ?, branch, {{state}}, {CLAIMED} from scoped where state in {SHARED, UNBOUND}
+    on conflict (xid, branch) do update set calls = b.calls + 1 returning state, token, calls
+) select pg_catalog.concat_ws(' ', s.state, s.token, s.calls, p.state, p.token, p.calls)
+from scoped s left join plain p on true"""
+
+# The row whose token identifies a database with steps.  Its state is 0, which nothing prunes.
+IDENTITY_KEY = "assent-steps", "database"
+
+DIVERTED = (
+    "a trigger or rule on {} diverts its rows, which hides repetitions: remove it, and use declarative partitions"
+)
+UNLOGGED = "the table {} is unlogged, so a repetition after a crash of PostgreSQL runs again: make it logged"
+KEY = re.compile(r"(?:PRIMARY|UNIQUE) KEY [^(\n]*\((.*)")
+# A column that differs between repetitions, as partitioning by time demands, makes a key useless.
+VARYING = re.compile(r"^\W+(\w+).* (?:auto_increment|default (?:cur|\w*\())", re.MULTILINE)
+NO_KEY = "the table {} lacks its primary key (xid, branch), as after a copy or partitioning by time: add it"
+CONFUSED = (
+    "the table {} takes different ids for one: give it a binary collation, and no other unique key than (xid, branch)"
+)
+SAME_BYTES = " and convert(xid using utf8mb4) = cast(? as binary) and convert(branch using utf8mb4) = cast(? as binary)"
+NO_MATCHING_KEY = "42P10"
+NO_TRANSACTIONS = "the table {} has an engine without transactions: convert it to InnoDB"
+ENGINE_WITHOUT_TRANSACTIONS = re.compile(r"\n\) ENGINE=(?:MyISAM|MRG_|Aria|MEMORY|BLACKHOLE)")
+ER_TABLE_ACCESS_DENIED = 1142
+CHECK_SECONDS = 60.0  # a migration may change the table while the service runs
+
+checked_tables: dict[tuple[object, object, str], float] = {}  # by database and table: the time of its last check
+
+
+def identify_table(database: Database, table: str) -> tuple[object, object, str]:
+    return database.KINDS, database.get_name(), table
+
+
+async def read_definition(database: Database, table: str) -> str:
+    """Empty for a view.  On MySQL, SHOW INDEX and information_schema would take the snapshot before the row's lock."""
+    try:  # some SQL modes hide the engine
+        row = await database.execute(f"/*M! set statement sql_mode = 0 for */ show create table {table}")
+    except Exception as error:
+        if read_error_code(error) != ER_TABLE_ACCESS_DENIED:  # a view needs a further privilege
+            raise
+        return ""
+    return "" if row is None or len(row) != 2 else row[1].decode() if isinstance(row[1], bytes) else str(row[1])
+
+
+def has_key(definition: str) -> bool:
+    keys = [set(re.findall(r"\w+", columns.lower())) for columns in KEY.findall(definition)]
+    return any("xid" in key and key.isdisjoint(VARYING.findall(definition.lower())) for key in keys)
+
+
+async def check_table(database: Database, table: str) -> bool:
+    """False if a view or missing privileges hide its definition."""
+    known, now = identify_table(database, table), time.monotonic()
+    if not database.KINDS or (known in checked_tables and now < checked_tables[known] + CHECK_SECONDS):
+        return True
+    if isinstance(database, PostgreSql):
+        sql = "select 1 from pg_catalog.pg_class where oid = to_regclass(cast(? as text)) and relpersistence = 'u'"
+        if await database.execute(sql, table):
+            warn_once(UNLOGGED.format(table))
+    elif definition := await read_definition(database, table):
+        if "\n) ENGINE=" not in definition:  # MySQL's mode ANSI hides it, and cannot be changed for one statement
+            await database.execute("set @assent_mode = @@sql_mode, sql_mode = ''")
+            try:
+                definition = await read_definition(database, table)
+            finally:
+                if not database.is_closed():
+                    await database.execute("set sql_mode = @assent_mode")
+        if ENGINE_WITHOUT_TRANSACTIONS.search(definition):  # a failed call would keep its row
+            raise Error("CORRUPT", NO_TRANSACTIONS.format(table))
+        if not has_key(definition):  # the upsert would always insert, so each repetition would be the first call
+            raise Error("CORRUPT", NO_KEY.format(table))
+    else:
+        return False
+    checked_tables[known] = now
+    return True
+
+
+async def read_identity(database: Database, table: str) -> str | None:
+    sql = f"select token from {table} where xid = ? and branch = ?{database.NO_SNAPSHOT}"
+    row = await database.execute(sql, *IDENTITY_KEY)
+    return None if row is None else str(row[0])
+
+
+async def create_identity(database: Database, table: str) -> None:
+    await database.execute(database.UPSERT.format(table=table), *IDENTITY_KEY, 0, 1 + secrets.randbits(62))
+
+
+async def lock_confirms(database: Database, table: str, xid: str) -> None:
+    """The cluster may call the confirms of a transaction in parallel.  Two that change one row take turns."""
+    if database.HAS_SETTINGS:
+        await database.execute("select pg_catalog.pg_advisory_xact_lock(hashtext('assent confirms'), hashtext(?))", xid)
+    elif database.KINDS:  # SQLite has only one lock
+        await database.execute(database.UPSERT.format(table=table), xid, "!confirms", CONFIRMED, 0)
+
+
+class Row(NamedTuple):
+    state: int
+    token: int
+
+
+class Rows:
+    def __init__(self, database: Database, table: str, call: Call) -> None:
+        self._database = database
+        self._table = table
+        self._call = call
+        self._first = FIRST_STATES[call.op]
+        self._initial = -TRIED if self._first == TRIED else self._first
+        self._state = self._initial  # as `enter()` left it
+        self._has_scope = bool(call.incarnation or call.token)
+        self._key = make_scoped_key(call) if self._has_scope else call.xid
+        self.stored_token = 0  # that `enter()` has found
+        self._is_shared = False  # the state is in the plain row, the token in the scoped row
+        self._needs_probe = False  # the table's definition is hidden
+
+    async def mark_unfinished(self) -> None:
+        """Record that the branch's last work may be incomplete."""
+        row = await self._lock_branch()
+        if row is not None and row.state in (TRIED, CONFIRMED, CANCELLED, TOMBSTONE):
+            key, token = (self._call.xid, CLAIMED) if self._is_shared else (self._key, row.token)
+            await self._update(key, Row(-CANCELLED if row.state == TOMBSTONE else -row.state, token))
+
+    async def enter(self) -> str:
+        """Lock and update the rows.  Return the verdict, or for a query COMMITTED or ABORTED."""
+        self._needs_probe = not await check_table(self._database, self._table)
+        if self._first == UNBOUND and not self._has_scope and await self._replace_state(self._key, TRIED, -CONFIRMED):
+            return "RUN"
+        try:
+            row = await self._lock_branch()
+        except Exception as error:
+            if read_error_code(error) == NO_MATCHING_KEY:
+                raise Error("CORRUPT", NO_KEY.format(self._table)) from error
+            raise
+        if row is not None and -row.state in (TRIED, CONFIRMED, CANCELLED):
+            raise self.describe_unfinished(row.state)
+        if row is not None and row.state == RETRIABLE:
+            return await self._enter_refused(row)
+        if row is not None:
+            self._state, self.stored_token = row
+        if row is not None and row.state not in VERDICTS:
+            raise Error("CORRUPT", f"the guard row of {self._call.xid} has the unknown state {row.state}")
+        if self._call.op == "query":
+            return "COMMITTED" if row is not None and row.state in (TRIED, CONFIRMED) else "ABORTED"
+        if row is None:
+            return VERDICTS[None][self._first]
+        if 0 < self._call.token < row.token:
+            return "STALE"
+        verdict = VERDICTS[row.state][self._first]
+        self._state = state = row.state if verdict != "RUN" else -CONFIRMED if self._first == UNBOUND else -CANCELLED
+        token = max(row.token, self._call.token)
+        if self._is_shared and state != row.state:
+            await self._update(self._call.xid, Row(state, CLAIMED))
+        if token != row.token or (not self._is_shared and state != row.state):
+            await self._update(self._key, Row(SHARED if self._is_shared else state, token))
+        return verdict
+
+    async def _enter_refused(self, row: Row) -> str:
+        """Another guard has recorded the refusal of a try."""
+        call, self._state = self._call, RETRIABLE
+        if call.op != "query" and 0 < call.token < row.token:
+            return "STALE"
+        if self._first == UNBOUND or (self._first == TRIED and call.token <= row.token):
+            return VERDICTS[TOMBSTONE][self._first]
+        self._state = self._initial
+        if self._is_shared:
+            await self._update(call.xid, Row(self._state, CLAIMED))
+        await self._update(self._key, Row(SHARED if self._is_shared else self._state, max(row.token, call.token)))
+        return "RUN" if self._first == TRIED else "ABORTED" if call.op == "query" else "DUPLICATE"
+
+    async def finish(self) -> bool:
+        """Record that the work has finished.  False: the rows of `enter()` have been rolled back."""
+        if self._state >= 0:
+            return await self.is_unchanged()
+        return await self._replace_state(self._call.xid if self._is_shared else self._key, self._state, -self._state)
+
+    async def is_unchanged(self) -> bool:
+        """Whether the rows of `enter()` have not been rolled back."""
+        found = await self._select(self._call.xid if self._is_shared else self._key)
+        return found is not None and found[0] == self._state
+
+    async def read_version(self, database: Database) -> tuple[int, object]:
+        """Without a lock: the state of the row that `enter()` has written, or 0, and the time of its last change."""
+        sql = f"select state, update_time from {self._table} where xid = ? and branch = ?"
+        row = await database.execute(sql, self._call.xid if self._is_shared else self._key, self._call.branch)
+        return (0, None) if row is None else (int(row[0]), row[1])
+
+    def describe_unfinished(self, state: int) -> Error:
+        return Error(
+            "CORRUPT",
+            f"the local transaction of {self._call.xid}, branch {self._call.branch}, ended before its work had "
+            f"finished, and a part may be committed: repair the data, then the state {state} in {self._table}",
+        )
+
+    async def _replace_state(self, key: str, old: int, new: int) -> bool:
+        """In one round trip.  False: the row does not have the state `old`."""
+        database = self._database
+        durable = database.DURABLE if old == TRIED else ""  # no other statement has preceded it
+        returning = f" returning state{durable}" if durable or not database.COUNTS_ROWS else ""
+        sql = (
+            f"update {self._table} set state = {new:d}, update_time = {database.NOW} "
+            f"where xid = ? and branch = ? and state = {old:d}{returning}"
+        )
+        found = await database.execute(sql, key, self._call.branch)
+        if is_replaced := found is not None or database.row_count == 1:
+            self._state = new
+        return is_replaced
+
+    async def write_evidence(self) -> bool:
+        """Write the row that tells the leader whether an XA branch committed.  False: it has barred the branch."""
+        call = self._call
+        key = make_scoped_key(call) if call.incarnation or call.namespace else call.xid
+        return await self._insert_or_lock(key, Row(TRIED, 0)) is None
+
+    async def _lock_branch(self) -> Row | None:
+        """Return the branch's state and largest token before this call."""
+        call = self._call
+        if not self._has_scope:
+            return await self._lock_plain(call.token)
+        found, plain = await self._lock_both()
+        own = found or Row(SHARED, call.token)
+        if own.state not in (SHARED, UNBOUND):
+            return own
+        row, token = None, own.token
+        if plain is None:
+            self._is_shared = self._first != UNBOUND
+        elif (found is not None and found.state == SHARED) or self._may_adopt(plain):
+            self._is_shared = True
+            if plain.token != CLAIMED:
+                token = max(token, plain.token)
+                await self._update(call.xid, Row(plain.state, CLAIMED))
+            row = Row(plain.state, token)
+        if own.state == UNBOUND and row is None:  # a refused confirm fences nothing
+            token = call.token
+        bound = Row(SHARED if self._is_shared else self._initial, token)
+        if bound != own:
+            await self._update(self._key, bound)
+        return row
+
+    async def _lock_both(self) -> tuple[Row | None, Row | None]:
+        """Return the scoped row and the plain one if they existed.  A scoped row with its own state needs no other."""
+        call, database = self._call, self._database
+        if not isinstance(database, PostgreSql) or self._first == UNBOUND:
+            found = await self._insert_or_lock(self._key, Row(SHARED, call.token))
+            return found, await self._lock_plain(CLAIMED) if found is None or found.state in (SHARED, UNBOUND) else None
+        sql = UPSERT_BOTH.format(table=self._table, state=self._initial)
+        found_rows = await database.fetch(sql, self._key, call.branch, call.token, call.xid)
+        if not found_rows:
+            raise Error("CORRUPT", DIVERTED.format(self._table))
+        both = [*map(int, found_rows[0][0].split())]
+        return None if both[2] == 1 else Row(*both[:2]), None if both[5:] in ([1], []) else Row(*both[3:5])
+
+    def _may_adopt(self, plain: Row) -> bool:
+        if plain.token == 0:  # written by an application's own try, which the coordinator does not repeat
+            return self._first != TRIED or self._call.token == 0 or plain.state == TOMBSTONE
+        return plain.token != CLAIMED and plain.token >= parse_begin_token(self._call.incarnation)
+
+    async def _lock_plain(self, token: int) -> Row | None:
+        if self._first != UNBOUND:
+            return await self._insert_or_lock(self._call.xid, Row(self._initial, token))
+        found = await self._select(self._call.xid)
+        return Row(*found[:2]) if found else None
+
+    async def _insert_or_lock(self, key: str, row: Row) -> Row | None:
+        """Return the row if it existed."""
+        sql = self._database.UPSERT.format(table=self._table)
+        found = await self._database.execute(sql, key, self._call.branch, *row)
+        if found is None and self._database.row_count == 1:  # to read a new row that begins a page would lock a gap
+            await self._probe_table(key, row, 1)
+            return None
+        if found is None and isinstance(self._database, PostgreSql):
+            raise Error("CORRUPT", DIVERTED.format(self._table))
+        if (found := found or await self._select(key)) is None:
+            raise Error("CORRUPT", CONFUSED.format(self._table))
+        state, token, calls = found[:3]
+        await self._probe_table(key, row, calls)  # a failed probe may have left this row
+        return Row(state, token) if calls != 1 else None
+
+    async def _probe_table(self, key: str, row: Row, calls: int) -> None:
+        """A repetition must meet the row that has just been written, and a rollback must undo that repetition."""
+        if not self._needs_probe:
+            return
+        database, table, branch = self._database, self._table, self._call.branch
+        await database.execute("savepoint assent_probe")
+        await database.execute(database.UPSERT.format(table=table), key, branch, *row)
+        if database.row_count == 1:
+            raise Error("CORRUPT", NO_KEY.format(table))
+        await database.execute("rollback to savepoint assent_probe")
+        if (found := await self._select(key)) is None or found[2] != calls:
+            with contextlib.suppress(Exception):  # the account may lack the privilege
+                if calls == 1:
+                    await database.execute(f"delete from {table} where xid = ? and branch = ?", key, branch)
+            raise Error("CORRUPT", NO_TRANSACTIONS.format(table))
+        self._needs_probe = False
+        checked_tables[identify_table(database, table)] = time.monotonic()
+
+    async def _select(self, key: str) -> tuple[int, ...] | None:
+        database, ids = self._database, (key, self._call.branch)
+        is_exact = "mysql" in database.KINDS and all(map(str.isascii, ids))  # the same in each character set
+        condition = "xid = ? and branch = ?" + SAME_BYTES * is_exact
+        sql = f"select state, token, calls{database.DURABLE} from {self._table} where {condition}{database.FOR_UPDATE}"
+        return await database.execute(sql, *ids * (1 + is_exact))
+
+    async def _update(self, key: str, row: Row) -> None:
+        await self._database.execute(
+            f"update {self._table} set state = ?, token = ?, update_time = {self._database.NOW} "
+            "where xid = ? and branch = ?",
+            *row,
+            key,
+            self._call.branch,
+        )

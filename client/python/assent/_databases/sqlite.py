@@ -1,0 +1,75 @@
+"""The `Database` for sqlite3."""
+
+import contextlib
+
+from .database import Database, Row
+
+
+class Sqlite(Database):
+    """The standard library's sqlite3, for the guard only."""
+
+    CREATE = (
+        "(xid text not null, branch text not null, state integer not null, token integer not null, "
+        "calls integer not null default 1, create_time text not null default current_timestamp, "
+        "update_time text not null default current_timestamp, primary key (xid, branch))"
+    )
+    FOR_UPDATE = ""  # the transaction holds the write lock from its start
+    NOW = "strftime('%Y-%m-%d %H:%M:%f', 'now')"
+
+    async def _fetch(self, sql: str, *values: str | int) -> list[Row]:
+        with contextlib.closing(self.connection.cursor()) as cursor:
+            cursor.row_factory = None
+            return list(cursor.execute(sql, values))
+
+    def count_changes(self) -> int | None:
+        return int(self.connection.total_changes)
+
+    def needs_marker_now(self) -> bool:
+        return self.connection.in_transaction is True  # `is_closed()` is true in a thread that may not use it
+
+    def _get_mode(self) -> bool | None:
+        """The attribute `autocommit` of Python 3.12; None if `isolation_level` applies."""
+        mode = getattr(self.connection, "autocommit", None)
+        return mode if isinstance(mode, bool) else None
+
+    async def has_transaction(self) -> bool:
+        if self._get_mode() is not False or not self.connection.in_transaction:
+            return bool(self.connection.in_transaction)
+        # In this mode a BEGIN is always pending.  SQLite refuses a checkpoint once it has read or written.
+        try:
+            await self.execute("pragma wal_checkpoint(passive)")
+        except self.connection.OperationalError as error:
+            if error.sqlite_errorname != "SQLITE_LOCKED":
+                raise
+            return True
+        return False
+
+    def is_idle(self) -> bool:
+        return not self.is_closed() and not self.connection.in_transaction
+
+    def is_autocommitting(self) -> bool:
+        begins_implicitly = self._get_mode() is None and self.connection.isolation_level is not None
+        return not self.connection.in_transaction and not begins_implicitly
+
+    def is_closed(self) -> bool:
+        try:
+            return self.connection.total_changes is None
+        except self.connection.ProgrammingError:
+            return True
+
+    async def _set_autocommit(self, on: bool) -> bool:
+        was = self.connection.isolation_level is None
+        if was != on:
+            self.connection.isolation_level = None if on else "IMMEDIATE"
+        return was
+
+    async def _start(self) -> None:
+        if self.connection.in_transaction:  # the pending BEGIN
+            await self.execute("rollback")
+        await self.execute("begin immediate")
+
+    async def _end(self, verb: str) -> None:
+        if self.connection.in_transaction:
+            await self.execute(verb)
+        if self._get_mode() is False:
+            await self.execute("begin")

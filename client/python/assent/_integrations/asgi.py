@@ -1,0 +1,332 @@
+"""The middleware of FastAPI and Starlette that joins the transaction of a calling service."""
+
+import contextlib
+import functools
+import sys
+import traceback
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from typing import Any
+
+import anyio
+from starlette.applications import Starlette
+from starlette.background import BackgroundTasks
+from starlette.datastructures import Headers, MutableHeaders
+from starlette.responses import PlainTextResponse, Response
+from starlette.routing import Router
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from .._base.blocking import await_to_end, identify_caller, run
+from .._base.call import Request, read_asgi_target
+from .._base.handler import FinalResponse
+from .._base.handler_scope import get_handler_scope, watch_asgi_call
+from .._base.methods import replace_method
+from .._base.scope import Scope as RequestScope
+from .._base.scope import Strict, Surroundings, check_strict, current, enter_scope, install_hooks
+from .._diagnostics.early_effects import run_tasks
+from .._diagnostics.error_responses import watch_request
+from .._diagnostics.unseen_writes import Policy, check_policy
+from .._errors import Refused
+from .._services.joined import JoinedRequest, Stack, record_exception
+from .._services.propagation import NO_TRANSACTION, REFUSAL_HEADER, TRANSACTION_HEADER, Key, RequiredPaths, read_keys
+from .._steps.steps import BODY_BYTES_MAX, PATH, Steps
+from .._transactions.client import AsyncClient, Client
+
+CALLBACK_THREADS = 40
+EXCEPTION_HANDLERS = "starlette.exception_handlers"
+JOINED = "assent.joined"  # in an ASGI scope
+PATH_LISTS = "assent.path_lists"  # likewise: those of each middleware that the request has passed, with its path there
+
+
+def read_request(scope: Scope, body: bytes, **fields: Any) -> Request:
+    prefix = scope.get("app_root_path", scope.get("root_path", ""))  # without the path of a mount
+    return Request(scope["method"], read_asgi_target(scope), Headers(scope=scope), body, prefix=prefix, **fields)
+
+
+def read_engines(engines: Any) -> dict[str, Any]:
+    with contextlib.suppress(TypeError, ValueError):
+        copied = dict(engines or {})
+        if all(hasattr(engine, "dialect") and hasattr(engine, "connect") for engine in copied.values()):
+            return copied
+    raise TypeError('engines must map the names of registered databases to engines, as in {"bank": engine}')
+
+
+class RecordingHandlers(dict[Any, Any]):
+    """Starlette searches its exception handlers for each exception that leaves a route, below all middleware."""
+
+    def __contains__(self, key: object) -> bool:
+        record_exception(sys.exception())
+        return super().__contains__(key)
+
+    def get(self, key: object, default: Any = None, /) -> Any:
+        record_exception(sys.exception())
+        return super().get(key, default)
+
+
+async def route_request(call: Callable[..., Any], router: Router, scope: Scope, receive: Receive, send: Send) -> None:
+    if EXCEPTION_HANDLERS in scope and (joined := current.get()) is not None and joined.is_joined:
+        scope[EXCEPTION_HANDLERS] = tuple(map(RecordingHandlers, scope[EXCEPTION_HANDLERS]))
+    try:
+        await call(router, scope, receive, send)
+    except Exception as error:  # such as its own 404, for which a middleware has the original handlers
+        record_exception(error)
+        raise
+
+
+async def fail_startup(receive: Receive, send: Send, error: Exception) -> None:
+    """A server would take the exception alone for the lack of a lifespan, and start."""
+    await receive()
+    await send({"type": "lifespan.startup.failed", "message": f"assent: {error}"})
+
+
+async def start_application(
+    call: Callable[..., Any], app: Starlette, scope: Scope, receive: Receive, send: Send
+) -> None:
+    """Starlette constructs its middleware at its first call."""
+    try:
+        await call(app, scope, receive, send)
+    except Exception as error:
+        if scope["type"] == "lifespan" and app.middleware_stack is None:
+            added: list[Any] = app.user_middleware
+            codes = [frame.f_code for frame, _ in traceback.walk_tb(error.__traceback__)]
+            if JoinMiddleware.__init__.__code__ in codes or any(one.cls is JoinMiddleware for one in added):
+                await fail_startup(receive, send, error)
+        raise
+
+
+def replace_call(kind: Any, replacement: Callable[..., Any]) -> None:
+    """Unlike `replace_method()`, it keeps the parameters: uvicorn takes what it can call without any for a factory."""
+
+    @functools.wraps(original := kind.__call__)
+    async def call(self: Any, scope: Scope, receive: Receive, send: Send) -> None:
+        await replacement(original, self, scope, receive, send)
+
+    kind.__call__ = call
+
+
+replace_method(BackgroundTasks, "__call__", run_tasks)
+replace_call(Router, route_request)
+replace_call(Starlette, start_application)
+
+
+async def serve_alone(app: ASGIApp, scope: Scope, receive: Receive, send: Send, refuses_all: bool = False) -> None:
+    """FastAPI ends a dependency after the response.  If its block then fails, the response must be an error."""
+    delayed: list[Message] = []
+
+    async def send_after_blocks(message: Message) -> None:
+        if message["type"] == "http.response.start":
+            outcome.note_status(message["status"])
+            if of_call:
+                of_call.check_status(message["status"])
+        is_delayed = request_scope.open_blocks and (delayed or message["type"] == "http.response.start")
+        delayed.append(message)
+        while delayed and not is_delayed:
+            await send(delayed.pop(0))
+        if of_call and not delayed and message["type"] == "http.response.body" and not message.get("more_body"):
+            of_call.note_response()
+
+    with watch_asgi_call(scope), watch_request() as outcome:
+        if of_call := get_handler_scope():
+            request_scope: RequestScope = of_call
+            await app(scope, receive, send_after_blocks)
+        else:
+            request_scope = Surroundings(refuses_all) if TRANSACTION_HEADER in Headers(scope=scope) else RequestScope()
+            with enter_scope(request_scope), contextlib.closing(request_scope):
+                await app(scope, receive, send_after_blocks)
+    for message in delayed:
+        await send(message)
+
+
+class JoinMiddleware:
+    """Runs a request in the transaction of the service that has sent it.
+
+    The response to any other request waits for the end of the blocks that are still open.
+    """
+
+    def __init__(
+        self,
+        app: ASGIApp,
+        *,
+        engines: Mapping[str, Any] | None = None,
+        steps: Steps | None = None,
+        client: Client | AsyncClient | None = None,
+        key: Key | None = None,
+        required: Sequence[str] | None = None,
+        strict: Strict = False,
+        unseen_writes: Policy = "warn",
+    ) -> None:
+        """engines  maps the names of registered databases to SQLAlchemy engines, whose sessions then take part
+        steps    the declared steps of this service, whose callbacks it then serves
+        client   a `Client` for synchronous engines, an `AsyncClient` for the others; by default from the environment
+        key      the secret that the services share; by default ASSENT_PROPAGATION_KEY
+        required the paths that refuse a request without a transaction, such as "/credit" or "/stock/**".
+                 "optional:/orders" declares that a path needs none
+        strict   refuse a write by a thread that a joined request has started without its context.
+                 "all" and "pedantic" also refuse work that otherwise causes a warning
+        unseen_writes  "warn", "refuse" or "allow" work that may miss a write
+        """
+        self._unseen_writes = check_policy(unseen_writes)
+        self._is_strict = check_strict(strict)
+        self._required = RequiredPaths(required)
+        self._app = app
+        if engines is None and steps is None:
+            raise TypeError("JoinMiddleware needs engines, steps or both")
+        if steps is not None and not isinstance(steps, Steps):
+            raise TypeError(f"steps must be an assent.Steps, not {type(steps).__name__}")
+        if client and not hasattr(client, "_transport"):
+            raise TypeError(f"client must be an assent.Client or AsyncClient, not {type(client).__name__}")
+        self._engines = engines = read_engines(engines)
+        self._steps = steps
+        self._failure: Exception | None = None
+        try:
+            self._keys = read_keys(key if steps is None else steps._start_serving(key, self._is_strict))
+        except (TypeError, ValueError) as error:
+            if steps is None:
+                raise
+            self._failure = error  # a process that only imports the application may lack these settings
+        self._limiter: anyio.CapacityLimiter | None = None
+        self._admission: contextlib.AbstractAsyncContextManager[object] = contextlib.nullcontext()
+        if steps is not None and engines:  # a request keeps one connection, and its step may need one of the same pool
+            from .sqlalchemy.internals import count_connections
+
+            if sizes := [size for engine in engines.values() if (size := count_connections(engine.pool))]:
+                self._admission = anyio.Semaphore(max(1, min(sizes) - 1))
+        kinds = {engine.dialect.is_async for engine in engines.values()}
+        self._client = client or (Client() if False in kinds else AsyncClient())
+        self._is_async = isinstance(self._client, AsyncClient)
+        if kinds - {self._is_async}:
+            raise TypeError(
+                "the engines must all be synchronous, with a Client, or all for asyncio, with an AsyncClient"
+            )
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if self._failure is not None:
+            if scope["type"] == "lifespan":
+                await fail_startup(receive, send, self._failure)
+            raise self._failure
+        if scope["type"] != "http":
+            await self._app(scope, receive, send)
+            return
+        previous, of_call, headers = current.get(), get_handler_scope(), Headers(scope=scope)
+        path = scope["path"], scope.get("root_path", "")
+        scope.setdefault(PATH_LISTS, []).append((self._required, path))
+
+        async def check_and_send(message: Message) -> None:
+            has_succeeded = 200 <= message.get("status", 0) < 400 and "route" in scope
+            if has_succeeded and self._engines and self._required.expects_entry(scope["method"], headers):
+                self._report_unlisted(NO_TRANSACTION, scope)
+            await send(message)
+
+        current.set(RequestScope())
+        try:
+            if self._steps is not None and (found := PATH.search(scope["path"])):
+                if self._steps._is_for_mounted(scope["path"][: found.start()], found[1]):
+                    await self._app(scope, receive, send)
+                else:
+                    await self._serve_callback(scope, receive, send, self._steps, found[1])
+            elif JOINED in scope:  # by the application on which this one is mounted
+                current.set(previous)
+                await self._app(scope, receive, send)
+            elif TRANSACTION_HEADER in headers:
+                scope[JOINED] = True
+                async with self._admission:
+                    with contextlib.ExitStack() as stack:
+                        await self._serve_joined(scope, receive, send, stack)
+            elif self._required.match(*path):
+                refusal = self._required.report_refusal(headers)
+                await PlainTextResponse(refusal, 400, {REFUSAL_HEADER: refusal})(scope, receive, send)
+            else:
+                current.set(of_call or current.get())  # the first includes the outer middleware
+                await serve_alone(self._app, scope, receive, check_and_send)
+        finally:
+            current.set(previous)
+
+    @staticmethod
+    def _report_unlisted(warning: str, scope: Scope) -> None:
+        """The middleware of a mounted application may list the path too."""
+        (own, own_path), *_ = lists = scope[PATH_LISTS]
+        if not any(required.match(*path, or_optional=True) for required, path in lists):
+            route, values = getattr(scope.get("route"), "path", ""), scope.get("path_params", {}).values()
+            own.report_unlisted(warning, scope["method"], own_path[0], route, values)
+
+    async def _serve_callback(self, scope: Scope, receive: Receive, send: Send, steps: Steps, name: str) -> None:
+        body, has_more = bytearray(), True
+        while has_more and len(body) <= BODY_BYTES_MAX:  # the signature of a shortened body does not match
+            message = await receive()
+            body += message.get("body", b"")
+            has_more = message.get("more_body", False)
+        request = read_request(scope, bytes(body))
+        if steps._is_async(name):
+            status, content = await steps._respond(name, request)
+        else:  # all threads of the shared limiter may be waiting for this callback
+            self._limiter = self._limiter or anyio.CapacityLimiter(CALLBACK_THREADS)
+            respond = functools.partial(steps._respond, name, request)
+            status, content = await anyio.to_thread.run_sync(lambda: run(respond()), limiter=self._limiter)
+        await Response(content, status, media_type="application/json" if status == 200 else "text/plain")(
+            scope, receive, send
+        )
+
+    async def _serve_joined(self, scope: Scope, receive: Receive, send: Send, stack: contextlib.ExitStack) -> None:
+        """`stack` ends after the response."""
+        joined = JoinedRequest(self._client, self._keys, read_request(scope, b""), self._unseen_writes, self._is_strict)
+        is_required = self._required.match(scope["path"], scope.get("root_path", ""))
+        messages: list[Message] = []
+
+        async def keep(message: Message) -> None:
+            messages.append(message)
+
+        async def respond(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                message.setdefault("headers", [])
+                MutableHeaders(scope=message).update(joined.headers)
+            await send(message)
+
+        async def serve() -> None:
+            await self._run(joined.begin(self._join, self._steps is not None and not self._engines))
+            current.set(joined.scope)  # another thread may have begun it
+            if joined.watch is not None and not self._is_async:
+                stack.enter_context(joined.watch.share_loop())
+            try:
+                await self._app(scope, receive, keep)
+            finally:
+                if joined.tx is not None:  # another thread may end it
+                    joined.tx._callers.discard(identify_caller())
+            start: Message = next((message for message in messages if "status" in message), {"status": 500})
+            location = Headers(raw=list(start.get("headers", ()))).get("location", "")
+            route = getattr(scope.get("route"), "path", "without a route" if "endpoint" in scope else "")
+            await self._run(joined.finish(start["status"], location, route, is_required))
+            if joined.unlisted_warning:
+                self._report_unlisted(joined.unlisted_warning, scope)
+
+        try:
+            try:
+                await serve()
+            except BaseException as error:
+                if isinstance(error, Refused) and joined.headers:  # it has ended
+                    raise
+                await self._run(joined.roll_back(error))
+                scope.get(FinalResponse.KEY, FinalResponse()).uncommitted[joined] = True
+                if joined.headers and isinstance(error, Exception):  # the framework's response would not have them
+                    text = joined.headers.get(REFUSAL_HEADER, "Internal Server Error")
+                    await PlainTextResponse(text, 500)(scope, receive, respond)
+                raise
+        except Refused as refusal:
+            if not joined.headers:  # the handler's own
+                raise
+            await PlainTextResponse(str(refusal), refusal.status)(scope, receive, respond)
+            return
+        for message in messages:
+            await respond(message)
+
+    async def _run(self, step: Coroutine[Any, Any, None]) -> None:
+        if self._is_async:
+            await step
+            return
+        # With its own limiter: all threads of the shared one may be waiting for locks that this step releases.
+        await await_to_end(anyio.to_thread.run_sync(run, step, limiter=anyio.CapacityLimiter(1)))
+
+    async def _join(self, tx: Any, before: Stack, after: Stack) -> None:
+        if self._engines:
+            from .sqlalchemy.joined_sessions import join_engines
+
+            install_hooks("._integrations.sqlalchemy.joined_connections")
+            await join_engines(tx, self._engines, before, after)

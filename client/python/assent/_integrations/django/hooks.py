@@ -1,0 +1,621 @@
+"""Lets every alias of Django consult the scope.  This module replaces methods of Django's classes when it is imported.
+
+`execute_wrapper()` would cover only one thread's connections, and neither `callproc()` nor commits.
+"""
+
+import contextlib
+import datetime
+import decimal
+import dis
+import functools
+import itertools
+import os
+import types
+import weakref
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import django
+from django.conf import settings
+from django.core.handlers.asgi import ASGIHandler
+from django.core.signals import request_started
+from django.db import DatabaseError, connections, transaction
+from django.db.backends.base.base import BaseDatabaseWrapper
+from django.db.backends.utils import CursorWrapper
+from django.db.models import Model
+from django.db.utils import ConnectionRouter
+from django.http.response import HttpResponseBase
+
+from ..._base import methods as _methods
+from ..._base.blocking import is_blocking, run
+from ..._base.handler import current_handler
+from ..._base.scope import Block, current, find_watching_scope, is_incidental, warn_once
+from ..._databases.enclosing import Enclosing
+from ..._databases.foreign import SERVERS, Server, Watch, has_written, is_insert, query
+from ..._databases.local import check_other_connection, enlisted, finish_results, follow_failure, follow_statement
+from ..._databases.local_settings import LocalSettings
+from ..._databases.savepoints import Effect, Span, find_scope, record_effect
+from ..._diagnostics.call_sites import find_code, is_application_code
+from ..._diagnostics.error_responses import current_outcome
+from ..._diagnostics.missed_rows import forget_transaction
+from ..._errors import Error
+from ..._participants.held_blocks import check_unlock
+
+WATCH = "_assent_watch"
+REPLACED = "_assent_replaced"  # of a connection that a step has got: that of its caller
+ROLLBACK_CHECKS = "_assent_rollback_checks"
+HAS_WRITTEN = "_assent_has_written"  # in the outermost atomic(); absent if that began before this module was imported
+COPY_METHODS = {"copy", "copy_expert", "copy_from"}
+PLAIN_TYPES = {type(None), bool, int, float, str, bytes, decimal.Decimal, datetime.date, datetime.datetime}
+VALUE_DEPTH = 4
+MEMBERS_MAX = 20
+CONSTRAINT_CHECKS_MAX = 20  # each repeats the earlier ones, and the vote makes the last
+EARLY_HOOK = (
+    "an on_commit() hook of {} runs before the outcome of its block, which has not joined that alias, and a rollback "
+    "does not undo it: join the alias, run the hook after the block, or declare it with assent.outside()"
+)
+CHECK_CONSTRAINTS = (
+    "savepoint assent_check; set constraints all immediate; rollback to savepoint assent_check; "
+    "release savepoint assent_check"
+)
+
+
+def read_values(value: Any, depth: int = VALUE_DEPTH) -> object:
+    """A copy of what a hook can reach, for comparison by `has_changed()`.  It runs no code of the application."""
+    kind = type(value)
+    if kind in PLAIN_TYPES or depth == 0:
+        return value if kind in PLAIN_TYPES else None
+    if kind in (list, tuple, set, dict):
+        members = value.values() if kind is dict else value
+        parts: dict[Any, Any] = dict(enumerate([len(value), *itertools.islice(members, MEMBERS_MAX)]))
+    elif issubclass(kind, types.FunctionType):
+        parts = {"defaults": value.__defaults__}
+        for name, cell in zip(value.__code__.co_freevars, value.__closure__ or (), strict=True):
+            with contextlib.suppress(ValueError):  # the variable has no value
+                parts[name] = cell.cell_contents
+    elif kind is functools.partial:
+        parts = {"function": value.func, **value.keywords} | {str(index): one for index, one in enumerate(value.args)}
+    elif issubclass(kind, types.MethodType):
+        parts = {"self": value.__self__}
+    else:  # the objects below a request, a view or a client change all the time
+        parts, is_record = {"": id(value)}, issubclass(kind, Model) or hasattr(kind, "__dataclass_fields__")
+        with contextlib.suppress(AttributeError):
+            for name, one in list(object.__getattribute__(value, "__dict__").items()):
+                if not name.startswith("_") and (is_record or type(one) in PLAIN_TYPES):
+                    parts[name] = one
+    return value, {name: read_values(one, depth - 1) for name, one in parts.items()}  # the first keeps its id in use
+
+
+@functools.lru_cache(maxsize=1000)
+def list_read_globals(code: types.CodeType) -> frozenset[str]:
+    """Not those to which it assigns, such as a counter."""
+    used = {(one.opname, one.argval) for one in dis.get_instructions(code) if one.opname.endswith("_GLOBAL")}
+    return frozenset(name for _, name in used if ("STORE_GLOBAL", name) not in used)
+
+
+def read_globals(hook: Any) -> dict[str, object]:
+    """Those of the hook's own code.  None stands for an object that is created at its first use."""
+    function = hook.func if type(hook) is functools.partial else hook
+    if (code := find_code(function)) is None or not is_application_code(code):
+        return {}
+    values = ((name, function.__globals__.get(name)) for name in list_read_globals(code))
+    return {name: value for name, value in values if value is not None}
+
+
+def has_changed(before: object, now: object) -> bool:
+    """What is new, such as a deferred field that has been loaded, does not count."""
+    if isinstance(before, tuple) and isinstance(now, tuple):
+        return any(name not in now[1] or has_changed(one, now[1][name]) for name, one in before[1].items())
+    return before is not now and before != now
+
+
+class Usage:
+    """What the application has done with the connection of a block."""
+
+    atomic: object = None  # the block's own
+    has_statements = False
+    has_rollback = False  # which Django has refused
+    wants_rollback = False  # by set_rollback() outside its own atomic()
+    held_depth: int | None = None  # of the savepoints, while the block has ended and waits for the response
+    source: object = None  # of such a block
+    is_closing = False  # the view has closed its connection
+    is_shared = False  # it is the branch of a joined request
+    settings: LocalSettings | None = None
+    constraint_checks = 0
+    _has_undone_error = False
+
+    def __init__(self) -> None:
+        self._hooks: dict[int, tuple[object, object]] = {}  # by the id of a hook, which this keeps alive: its values
+        self._globals: dict[int, dict[str, object]] = {}  # by the same
+
+    def note_hooks(self, wrapper: Any) -> None:
+        """Without the joined request, the new ones would run now."""
+        for _, hook, _ in wrapper.run_on_commit if self.is_between_transactions(wrapper) else ():
+            if id(hook) not in self._hooks:
+                self._hooks[id(hook)] = hook, read_values(hook)
+                self._globals[id(hook)] = read_globals(hook)
+
+    def list_changed_globals(self, hook: object) -> list[str]:
+        """Call it just before the hook, because a later request may assign to them."""
+        now, changed = read_globals(hook), []
+        for name, before in self._globals.get(id(hook), {}).items():
+            value = now.get(name)
+            if before is not value and not ({type(before), type(value)} <= PLAIN_TYPES and before == value):
+                changed.append(name)
+        return sorted(changed)
+
+    def has_changed_hook(self) -> bool:
+        return any(has_changed(values, read_values(hook)) for hook, values in self._hooks.values())
+
+    def is_between_transactions(self, wrapper: Any) -> bool:
+        """The view of a joined request is in no atomic() of its own."""
+        return self.is_shared and wrapper.atomic_blocks[-1:] == [self.atomic]
+
+    def is_autocommit_expected(self, wrapper: Any) -> bool:
+        """The application then expects an error to undo only its statement or its atomic()."""
+        return self.held_depth == len(wrapper.savepoint_ids)
+
+    def recover(self, wrapper: Any) -> None:
+        """Django marks the transaction for a rollback after the error has left the cursor."""
+        is_of_model = wrapper.rollback_exc is not None and (  # as a ValueError
+            self.is_autocommit_expected(wrapper)
+            or (self.is_between_transactions(wrapper) and not isinstance(wrapper.rollback_exc, DatabaseError))
+        )
+        if not self.wants_rollback and (self._has_undone_error or (is_of_model and not wrapper.closed_in_transaction)):
+            wrapper.needs_rollback, wrapper.rollback_exc, self._has_undone_error = False, None, False
+
+    def run_alone(self, wrapper: Any, send: Callable[[], Any]) -> Any:
+        is_postgresql = wrapper.vendor == "postgresql"  # the others undo only the statement
+        if is_postgresql:
+            try:
+                query(wrapper.connection, "savepoint assent_statement")
+            except wrapper.Database.Error:  # an atomic() has failed, and this statement rolls it back
+                return send()
+        try:
+            result = send()
+        except DatabaseError:
+            with contextlib.suppress(wrapper.Database.Error):
+                if is_postgresql:
+                    query(wrapper.connection, "rollback to savepoint assent_statement")
+                    query(wrapper.connection, "release savepoint assent_statement")
+                self._has_undone_error = not wrapper.needs_rollback
+            raise
+        if is_postgresql and self.held_depth is None:  # a held block ends soon, and may have savepoints of its own
+            query(wrapper.connection, "release savepoint assent_statement")
+        return result
+
+
+# The connections that are part of a block.
+blocks: weakref.WeakKeyDictionary[Any, Usage] = weakref.WeakKeyDictionary()
+
+
+def describe_alias(wrapper: Any) -> str:
+    return repr(wrapper.alias)
+
+
+def identify_database(wrapper: Any) -> object:
+    return "django", *(str(wrapper.settings_dict[name]) for name in ("HOST", "PORT", "NAME"))
+
+
+async def commit_held_blocks(wrapper: Any) -> None:
+    """Another connection would not see the work of a guarded block that waits for the response."""
+    source, handler = identify_database(wrapper), current_handler.get()
+    if handler is not None and handler.is_holding(source) and handler.can_hold():
+        for used in connections.all():
+            owner = used if used in blocks else vars(used).get(REPLACED, used)
+            is_held = owner in blocks and blocks[owner].is_autocommit_expected(owner)  # not within a later atomic()
+            if is_held and identify_database(owner) == source:
+                connections[used.alias] = owner  # whose atomic() finds it by its alias
+                try:
+                    await handler.commit_early(source)
+                finally:
+                    connections[used.alias] = used
+
+
+def find_watch(wrapper: Any) -> Watch | None:
+    watch: Watch | None = vars(wrapper).get(WATCH)
+    return watch if watch is not None and watch.server.connection is wrapper.connection else None
+
+
+def create_server(wrapper: Any) -> Server:
+    def discard() -> None:
+        vars(wrapper).pop(WATCH, None)  # the connection must get no further statement
+        wrapper.close()
+
+    return SERVERS.get(wrapper.vendor, Server)(wrapper.connection, wrapper.connection, discard)
+
+
+def create_watch(wrapper: Any) -> Watch:
+    watch = vars(wrapper)[WATCH] = Watch(describe_alias(wrapper), create_server(wrapper))
+    return watch
+
+
+def stop_watching(wrapper: Any) -> None:
+    """Make the session writable again, unless a transaction is open, whose end does that."""
+    if (watch := find_watch(wrapper)) and wrapper.autocommit and not wrapper.in_atomic_block:
+        watch.note_rollback()
+
+
+def is_of_orm() -> bool:
+    """Whether it is running the statement.  Its Now() is the time of the statement, and not of the transaction."""
+    return is_incidental({"django.db.models.sql.compiler"})
+
+
+def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **options: Any) -> Any:
+    wrapper, scope = cursor.db, find_scope()
+    sql, values, *_ = *args, "", ""
+    try:
+        result = send_statement(execute, cursor, *args, **options)
+    except DatabaseError:
+        check_other_connection(wrapper.connection, wrapper.vendor, wrapper.settings_dict["NAME"], sql, None)
+        follow_failure(wrapper, wrapper.connection, sql, values)
+        raise
+    is_write = has_written(cursor.cursor, sql)
+    check_other_connection(wrapper.connection, wrapper.vendor, wrapper.settings_dict["NAME"], sql, is_write)
+    is_write &= wrapper.in_atomic_block
+    if scope is not None:
+        rows = cursor.cursor.rowcount if getattr(execute, "__name__", "") == "_execute" else -1
+        follow_statement(
+            wrapper, wrapper.connection, lambda: describe_alias(wrapper), sql, values, is_write, rows, is_of_orm
+        )
+    if is_write:
+        if wrapper in blocks and scope is not None:
+            record_effect(scope, Effect("write", f"a write to {describe_alias(wrapper)}", wrapper))
+        vars(wrapper)[HAS_WRITTEN] = True
+    return result
+
+
+def send_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **options: Any) -> Any:
+    wrapper = cursor.db
+    if usage := blocks.get(wrapper):
+        if usage.held_depth is not None:
+            check_unlock(next(iter(args), ""))
+        usage.has_statements = True
+        usage.recover(wrapper)
+        may_exist = usage.is_between_transactions(wrapper) and is_insert(next(iter(args), ""))
+        if usage.is_autocommit_expected(wrapper) or may_exist:  # the application may catch that error
+            return usage.run_alone(wrapper, lambda: execute(cursor, *args, **options))
+        return execute(cursor, *args, **options)
+    if current_handler.get():
+        run(commit_held_blocks(wrapper))
+    scope, watch = find_watching_scope(wrapper.alias, lambda: describe_alias(wrapper)), find_watch(wrapper)
+    if (scope is None and watch is None) or id(wrapper.connection) in enlisted or wrapper.connection is None:
+        return execute(cursor, *args, **options)
+    wrapper.validate_no_broken_transaction()
+    if scope is not None:
+        scope.call_at_end(wrapper, functools.partial(stop_watching, wrapper))
+        args = tuple(list(arg) if isinstance(arg, Iterator) else arg for arg in args)  # they may be sent twice
+    is_autocommit = wrapper.autocommit and not wrapper.in_atomic_block
+    is_batch = getattr(execute, "__name__", "") == "_executemany"
+    with wrapper.wrap_database_errors:
+        return (watch or create_watch(wrapper)).run_statement(
+            scope,
+            is_autocommit,
+            next(iter(args), ""),
+            cursor.cursor,
+            lambda: execute(cursor, *args, **options),
+            is_batch,
+        )
+
+
+@contextlib.contextmanager
+def watch_copy(wrapper: Any) -> Iterator[None]:
+    """COPY cannot be sent twice, so it runs in a transaction whose commit is checked."""
+    is_alone = wrapper.autocommit and not wrapper.in_atomic_block
+    with transaction.atomic(wrapper.alias) if is_alone else contextlib.nullcontext():
+        with wrapper.cursor() as cursor:
+            cursor.execute("select 1")  # the count of writes starts with a statement
+        yield
+
+
+def run_copy(name: str, wrapper: Any, method: Callable[..., Any], *args: Any, **options: Any) -> Any:
+    @contextlib.contextmanager
+    def enter() -> Iterator[Any]:
+        with watch_copy(wrapper), method(*args, **options) as copy:
+            yield copy
+
+    if current.get() is None and current_handler.get() is None:
+        return method(*args, **options)
+    if name == "copy":  # psycopg 3
+        return enter()
+    with watch_copy(wrapper):
+        return method(*args, **options)
+
+
+def get_cursor_attribute(original: Callable[[Any, str], Any], cursor: Any, name: str) -> Any:
+    found = original(cursor, name)
+    return functools.partial(run_copy, name, cursor.db, found) if name in COPY_METHODS else found
+
+
+def run_debug_copy(name: str, original: Callable[..., Any], cursor: Any, *args: Any, **options: Any) -> Any:
+    return run_copy(name, cursor.db, functools.partial(original, cursor), *args, **options)
+
+
+@functools.cache
+def watch_debug_cursors(kind: type) -> None:
+    """With DEBUG, the backend's class has methods of its own."""
+    for name in COPY_METHODS & vars(kind).keys():
+        replace_method(kind, name, functools.partial(run_debug_copy, name))
+
+
+def prepare_cursor(original: Callable[..., Any], wrapper: Any, cursor: Any) -> Any:
+    prepared = original(wrapper, cursor)
+    kind: type = type(prepared)
+    watch_debug_cursors(kind)
+    return prepared
+
+
+def exit_cursor(original: Callable[..., None], cursor: Any, *exception: object) -> None:
+    finish_results(cursor.db.connection, cursor.db.vendor, cursor.cursor)
+    original(cursor, *exception)
+
+
+def route_write(original: Callable[..., str], router: Any, *args: Any, **hints: Any) -> str:
+    alias = original(router, *args, **hints)
+    if (scope := current.get()) is not None:
+        scope.record_route(repr(alias))
+    return alias
+
+
+def get_rollback_checks(wrapper: Any) -> dict[object, Callable[[], None]]:
+    """What to call after a rollback, by the depth of an atomic()."""
+    checks: dict[object, Callable[[], None]] = vars(wrapper).setdefault(ROLLBACK_CHECKS, {})
+    return checks
+
+
+def list_enclosing(own: object) -> Iterator[Enclosing]:
+    """A connection that commits has left its atomic(), so `own` is never among them."""
+    for wrapper in connections.all(initialized_only=True) if settings.configured and is_blocking.get() else ():
+        if wrapper.connection is None or all(atomic._from_testcase for atomic in wrapper.atomic_blocks):
+            continue
+        # The servers' counts would include the data of a test, and except in PostgreSQL earlier transactions.
+        is_exact = wrapper.vendor == "postgresql" and not wrapper.atomic_blocks[0]._from_testcase
+        is_written = vars(wrapper).get(HAS_WRITTEN)
+        if is_written or ((is_exact or is_written is None) and create_server(wrapper).count().writes):
+            is_certain = bool(is_written) or is_exact
+            yield Enclosing(f"an atomic() of {wrapper.alias!r}", "leave atomic() or ATOMIC_REQUESTS", is_certain)
+
+
+def watch_enclosing_atomics(warning: str = "") -> None:
+    """A transaction() has committed, or the work that `warning` describes."""
+    for wrapper in connections.all(initialized_only=True) if settings.configured else ():
+        for depth, atomic in enumerate(wrapper.atomic_blocks, 1):
+            if not atomic._from_testcase:
+                message = warning or (
+                    f"an atomic() of {wrapper.alias!r} has rolled back, but a transaction() inside it stays committed: "
+                    "leave atomic() or ATOMIC_REQUESTS first, and join that database in the transaction()"
+                )
+                get_rollback_checks(wrapper).setdefault(depth, functools.partial(warn_once, message))
+
+
+def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
+    wrapper = transaction.get_connection(atomic.using)
+    finish_close(wrapper)
+    if current_handler.get() and (usage := blocks.get(wrapper)) and usage.is_autocommit_expected(wrapper):
+        usage.recover(wrapper)
+        atomic.savepoint = True
+    if (usage := blocks.get(wrapper)) and usage.is_between_transactions(wrapper):
+        usage.recover(wrapper)
+        if local := enlisted.get(id(wrapper.connection)):
+            local.count_transaction()
+        if usage.settings is not None:
+            usage.settings.forget()
+    if all(outer._from_testcase for outer in wrapper.atomic_blocks):
+        vars(wrapper)[HAS_WRITTEN] = False
+        forget_transaction(wrapper.connection)
+    scope = find_scope()
+    if atomic.durable and scope is not None and scope.is_joined and wrapper in blocks:
+        scope.explain("atomic(durable=True) must commit at its end, which the work of a joined request cannot")
+    original(atomic)
+    if scope is not None:
+        span = Span(scope.effects[-1], f"an atomic() of {wrapper.alias!r}")
+        get_rollback_checks(wrapper)[len(wrapper.atomic_blocks)] = functools.partial(span.roll_back, wrapper)
+
+
+def check_constraints(wrapper: Any) -> None:
+    """The application expects a deferred one to fail its atomic().  The rollback defers them again."""
+    usage = blocks[wrapper]
+    usage.constraint_checks += 1
+    with wrapper.wrap_database_errors:
+        if usage.constraint_checks <= CONSTRAINT_CHECKS_MAX:
+            query(wrapper.connection, CHECK_CONSTRAINTS)
+
+
+def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *details: object) -> None:
+    """Without an exception, Django rolls back silently.  A step or a joined request would still report success."""
+    wrapper = transaction.get_connection(atomic.using)
+    if kind is None and (scope := current.get()) is not None and (scope.is_joined or scope.step is not None):
+        usage = blocks.get(wrapper)
+        if wrapper.needs_rollback and usage is not None and wrapper.atomic_blocks[-2:] == [usage.atomic, atomic]:
+            message = (
+                f"the outermost atomic() of {wrapper.alias!r} has rolled back without an exception, after "
+                "set_rollback() or a caught database error"
+            )
+            is_refused = wrapper.settings_dict["ATOMIC_REQUESTS"] or scope.has_strict_setting
+            if isinstance(scope, Block) and scope.step is None:  # only the vote reports it, and no error response
+                scope.suspect(message, is_certain=is_refused)
+            elif is_refused:
+                scope.fail(message)
+            else:
+                warn_once(f"{message}, and the joined request may still commit: ASSENT_STRICT makes this an error")
+    checks = get_rollback_checks(wrapper)
+    check = checks.pop(len(wrapper.atomic_blocks), lambda: None)
+    if len(wrapper.atomic_blocks) <= 1:
+        checks.clear()
+    rolls_back = kind is not None or wrapper.needs_rollback or wrapper.closed_in_transaction
+    usage = blocks.get(wrapper)
+    local_settings = (
+        usage.settings if usage is not None and wrapper.atomic_blocks[-2:] == [usage.atomic, atomic] else None
+    )
+    is_held = usage is not None and usage.held_depth == len(wrapper.savepoint_ids) - 1
+    has_constraints = local_settings is not None or (is_held and wrapper.vendor == "postgresql")
+    try:
+        try:
+            if has_constraints and atomic.savepoint and not rolls_back:
+                check_constraints(wrapper)
+        except DatabaseError as error:
+            original(atomic, type(error), error, error.__traceback__)
+            raise
+        original(atomic, kind, *details)
+    except DatabaseError:  # of the commit
+        rolls_back = True
+        raise
+    finally:
+        if rolls_back:
+            check()
+        if usage is not None:
+            usage.note_hooks(wrapper)
+            if usage.is_between_transactions(wrapper):  # an atomic() without a savepoint leaves its earlier writes
+                wrapper.rollback_exc = None
+        if local_settings is not None and not wrapper.needs_rollback:
+            run(local_settings.restore())
+
+
+def check_early_hook(wrapper: Any) -> None:
+    """A hook of the alias is about to run."""
+    if isinstance(scope := current.get(), Block) and scope.is_open and wrapper not in blocks and not is_incidental():
+        warn_once(EARLY_HOOK.format(describe_alias(wrapper)))
+
+
+def run_hooks(original: Callable[[Any], None], wrapper: Any) -> None:
+    if wrapper.run_on_commit:
+        check_early_hook(wrapper)
+    original(wrapper)
+
+
+def add_hook(original: Callable[..., None], wrapper: Any, *args: Any, **options: Any) -> None:
+    if not wrapper.in_atomic_block:
+        check_early_hook(wrapper)
+    original(wrapper, *args, **options)
+    if usage := blocks.get(wrapper):
+        usage.note_hooks(wrapper)
+
+
+def commit(original: Callable[[Any], None], wrapper: Any) -> None:
+    if not wrapper.in_atomic_block and (watch := find_watch(wrapper)):
+        try:
+            with wrapper.wrap_database_errors:
+                watch.check_commit()
+        except BaseException:  # after our errors, atomic() only turns autocommit on, which commits on MySQL
+            try:
+                wrapper.rollback()
+            except Exception:
+                with contextlib.suppress(Exception):
+                    wrapper.close()
+            raise
+    original(wrapper)
+
+
+def roll_back(original: Callable[[Any], None], wrapper: Any) -> None:
+    if wrapper.in_atomic_block:  # Django refuses it
+        if usage := blocks.get(wrapper):
+            usage.has_rollback = True
+    elif watch := find_watch(wrapper):
+        watch.note_rollback()
+    original(wrapper)
+
+
+def set_rollback(original: Callable[..., None], wrapper: Any, rollback: bool) -> None:
+    original(wrapper, rollback)
+    if (usage := blocks.get(wrapper)) and (
+        usage.is_autocommit_expected(wrapper) or usage.is_between_transactions(wrapper)
+    ):
+        usage.wants_rollback = rollback
+
+
+def connect(original: Callable[[Any], None], wrapper: Any) -> None:
+    """Django would forget its atomic(), and later statements would commit by themselves."""
+    if wrapper in blocks and wrapper.in_atomic_block:
+        raise Error("CONFLICT", f"{describe_alias(wrapper)} cannot reconnect inside a block: repeat the entire block")
+    original(wrapper)
+
+
+def close(original: Callable[[Any], object], wrapper: Any) -> object:
+    """The counts of MySQL, which reveal a write that has returned rows, end with the session."""
+    if watch := find_watch(wrapper):
+        watch.note_end_of_block()
+    return original(wrapper)
+
+
+def defer_close(original: Callable[[Any], None], wrapper: Any) -> None:
+    """A view may close its connection after its guarded block, and the response must still decide."""
+    if (usage := blocks.get(wrapper)) and usage.is_autocommit_expected(wrapper):
+        usage.is_closing = True
+    else:
+        original(wrapper)
+
+
+def close_if_obsolete(original: Callable[[Any], None], wrapper: Any) -> None:
+    """close_old_connections() would take the transaction of a block for one that was left open by mistake."""
+    usage, block = blocks.get(wrapper), (scope := current.get()) and scope.block
+    is_working = usage and block and block.is_open and not usage.is_autocommit_expected(wrapper)
+    if not is_working or is_incidental({"django.dispatch.dispatcher"}):  # at the end of a request, it is a mistake
+        original(wrapper)
+
+
+def finish_close(wrapper: Any) -> None:
+    """The view expects a new connection, perhaps to another database."""
+    if (usage := blocks.get(wrapper)) and usage.is_closing and (handler := current_handler.get()):
+        run(handler.commit_early(usage.source))
+
+
+def finish_closes() -> None:
+    """The view may have closed them so that a child process does not share them."""
+    for wrapper in connections.all(initialized_only=True) if current_handler.get() and blocks else ():
+        finish_close(wrapper)
+
+
+def ensure_connection(original: Callable[[Any], None], wrapper: Any) -> None:
+    finish_close(wrapper)
+    original(wrapper)
+
+
+def forget_outcome(**_: object) -> None:
+    current_outcome.set(None)
+
+
+def note_response(response: Any) -> None:
+    if (outcome := current_outcome.get()) is not None:
+        outcome.note_status(response.status_code)
+        forget_outcome()
+
+
+def close_response(original: Callable[[Any], None], response: Any) -> None:
+    note_response(response)
+    original(response)
+
+
+def send_response(original: Callable[..., Any], handler: Any, response: Any, send: Any) -> Any:
+    """With ASGI, the response is closed in another context than the view's."""
+    note_response(response)
+    return original(handler, response, send)
+
+
+def replace_method(owner: type, name: str, replacement: Callable[..., Any]) -> None:
+    if name not in vars(owner):
+        raise ImportError(f"assent does not support Django {django.__version__}: {owner.__name__}.{name} is missing")
+    _methods.replace_method(owner, name, replacement)
+
+
+for method_name in "_execute", "_executemany", "callproc":
+    replace_method(CursorWrapper, method_name, run_statement)
+replace_method(CursorWrapper, "__exit__", exit_cursor)
+replace_method(CursorWrapper, "__getattr__", get_cursor_attribute)
+replace_method(BaseDatabaseWrapper, "_prepare_cursor", prepare_cursor)
+replace_method(ConnectionRouter, "db_for_write", route_write)
+replace_method(transaction.Atomic, "__enter__", enter_atomic)
+replace_method(transaction.Atomic, "__exit__", exit_atomic)
+replace_method(BaseDatabaseWrapper, "on_commit", add_hook)
+replace_method(BaseDatabaseWrapper, "run_and_clear_commit_hooks", run_hooks)
+replace_method(BaseDatabaseWrapper, "commit", commit)
+replace_method(BaseDatabaseWrapper, "rollback", roll_back)
+replace_method(BaseDatabaseWrapper, "set_rollback", set_rollback)
+replace_method(BaseDatabaseWrapper, "connect", connect)
+replace_method(BaseDatabaseWrapper, "close", defer_close)
+replace_method(BaseDatabaseWrapper, "close_if_unusable_or_obsolete", close_if_obsolete)
+replace_method(BaseDatabaseWrapper, "ensure_connection", ensure_connection)
+replace_method(BaseDatabaseWrapper, "_close", close)
+replace_method(HttpResponseBase, "close", close_response)
+replace_method(ASGIHandler, "send_response", send_response)
+request_started.connect(forget_outcome)
+os.register_at_fork(before=finish_closes)

@@ -1,0 +1,328 @@
+"""Every use of SQLAlchemy's private members.  They are checked when this module is imported."""
+
+import contextlib
+import functools
+import inspect
+import weakref
+from collections.abc import Callable, Iterator
+from typing import Any, TypeVar, cast
+
+import sqlalchemy
+from sqlalchemy import Connection, Engine, Pool, QueuePool, util
+from sqlalchemy.orm import InstanceState, Mapper, Session, SessionTransaction
+
+from ..._base.methods import replace_method
+from ..._base.scope import warn_once
+
+T = TypeVar("T")
+Connect = Callable[[Any, Any], Connection]  # takes an engine or connection, and execution options
+
+# In Session.info of assent.sqlalchemy.begin(): by resource, the connection that has joined.
+JOINED = "assent.joined"
+
+checked_engines: weakref.WeakSet[Any] = weakref.WeakSet()
+
+
+def intercept_connect(transaction: SessionTransaction, connect: Callable[[Connect, Any, Any], Connection]) -> None:
+    """Every connection of a session comes from a method of its outermost transaction, which has no event."""
+    original = transaction._connection_for_bind
+    vars(transaction)["_connection_for_bind"] = lambda bind, options: connect(original, bind, options)
+
+
+@sqlalchemy.event.listens_for(Session, "after_transaction_end")
+def restore_connect(session: Session, transaction: SessionTransaction) -> None:
+    """The replacement forms a cycle, which would leave the session to the garbage collector."""
+    vars(transaction).pop("_connection_for_bind", None)
+
+
+def has_begun(session: Session, connection: Connection) -> bool:
+    """Whether the session ends the connection's transaction, as opposed to joining one of its caller."""
+    _, transaction, commits, _ = cast(Any, session.get_transaction())._connections[connection]
+    return bool(commits) and transaction is connection.get_transaction()
+
+
+def prepare_commit(transaction: SessionTransaction) -> None:
+    """The first half of `Session.commit()`: `before_commit`, and flushes until nothing is left.
+
+    The session then refuses statements.  The public `prepare()` demands SQLAlchemy's own two-phase transactions.
+    """
+    transaction._prepare_impl()
+
+
+def listen_to_changes(
+    on_change: Callable[[Session], None], on_detached: Callable[[Any], None], on_merge: Callable[[Any], None]
+) -> None:
+    """No event reports that an object is changed, deleted or merged.  The last two get the state of a detached one."""
+
+    def follow(
+        listener: Callable[..., None], original: Any, owner: Any, first: Any, /, *args: Any, **named: Any
+    ) -> Any:
+        result = original(owner, first, *args, **named)
+        listener(owner, first)
+        return result
+
+    def note_change(state: Any, _: object) -> None:
+        if (session := state.session) is not None:
+            on_change(session)
+        elif state.key is not None:
+            on_detached(state)
+
+    replace_method(InstanceState, "_modified_event", functools.partial(follow, note_change))
+    replace_method(Session, "_delete_impl", functools.partial(follow, lambda session, _: on_change(session)))
+    replace_method(Session, "_merge", functools.partial(follow, lambda _, state: on_merge(state)))
+
+
+def listen_to_closing(listener: Callable[[Connection, Any], None]) -> None:
+    """No event precedes the closing of a cursor, whose errors SQLAlchemy only logs."""
+
+    def close_cursor(close: Callable[..., None], connection: Connection, cursor: Any) -> None:
+        listener(connection, cursor)
+        close(connection, cursor)
+
+    replace_method(Connection, "_safe_close_cursor", close_cursor)
+
+
+def renew_savepoint(connection: Connection) -> None:
+    """Release the innermost one and set it again, without SQLAlchemy's knowledge."""
+    nested: Any = connection.get_nested_transaction()
+    connection.dialect.do_release_savepoint(connection, nested._savepoint)
+    connection.dialect.do_savepoint(connection, nested._savepoint)
+
+
+def replace_options(connection: Connection, options: Any) -> None:
+    """`execution_options()` can only add to them."""
+    connection._execution_options = options
+
+
+def count_connections(pool: Pool) -> int | None:
+    """The most that it lends at a time, or None without a limit."""
+    return pool.size() + pool._max_overflow if isinstance(pool, QueuePool) and pool._max_overflow >= 0 else None
+
+
+async def call(is_async: bool, function: Callable[[], T]) -> T:
+    return await util.greenlet_spawn(function) if is_async else function()
+
+
+def autoflush(session: Session) -> None:
+    session._autoflush()
+
+
+def is_row_update(mapper: Any, identity: tuple[object, ...], statement: object, parameters: Any) -> bool:
+    """Whether a flush is updating just that row, with the mapper's plain statement."""
+    if statement is not mapper.base_mapper._memoized_values.get(("update", mapper.persist_selectable), mapper):
+        return False
+    rows = parameters if isinstance(parameters, list) else []
+    return [tuple(row.get(column._label) for column in mapper.primary_key) for row in rows] == [identity]
+
+
+def has_only_given_values(context: Any) -> bool:
+    """Whether SQLAlchemy has built the write, and knows of no value that the server computes, except for the key."""
+    if context is None or not context.is_crud:
+        return False
+    groups = (getattr(context.compiled, name, None) or () for name in ("postfetch", "implicit_returning"))
+    return all(getattr(column, "primary_key", False) for group in groups for column in group)
+
+
+def has_autocommit_level(connection: Connection) -> bool:
+    return connection._is_autocommit_isolation()
+
+
+class LazyConnection(Connection):
+    """Takes a connection from the pool only when it needs one, as after an invalidation."""
+
+    def __init__(self, engine: Engine) -> None:
+        super().__init__(engine, connection=cast(Any, object()))
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        """The constructor's placeholder must be gone before it calls the listeners of `engine_connect`."""
+        super().__setattr__(name, None if name == "_dbapi_connection" and type(value) is object else value)
+
+    def resume_transaction(self) -> None:
+        """A session is about to join the transaction that `in_transaction()` reports."""
+
+    def _get_required_transaction(self) -> Any:
+        """A session on this connection must get the transaction that a subclass reports."""
+        self.resume_transaction()
+        return self.get_transaction() or super()._get_required_transaction()
+
+
+class MutedListeners:
+    """Stands in for the listeners of an event.  They can be added and removed, but are not called."""
+
+    def __init__(self, listeners: Any, replacement: Callable[..., object] = id) -> None:
+        self._listeners, self._replacement = listeners, replacement
+
+    def __call__(self, *arguments: object) -> None:
+        self._replacement(*arguments)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._listeners, name)
+
+
+class CoreSession(Session):
+    """Stands for the transaction of a Connection, whose commit the listeners of all sessions do not expect."""
+
+    def __init__(self, engine: Engine) -> None:
+        super().__init__(engine)
+        dispatch: Any = self.dispatch
+        dispatch.after_commit = MutedListeners(get_after_commit(self))
+
+
+def has_own_listeners(connection: Connection) -> bool:
+    """Whether it has listeners of statements beyond those of its engine."""
+    dispatch: Any = connection.dispatch
+    names = "before_execute", "after_execute", "before_cursor_execute", "after_cursor_execute"
+    return any(getattr(dispatch, name).local.listeners for name in names)
+
+
+def get_after_commit(session: Session) -> Any:
+    listeners: Any = session.dispatch.after_commit
+    return listeners.for_modify(session.dispatch)
+
+
+def has_after_commit(session: Session) -> bool:
+    return bool(get_after_commit(session))
+
+
+def has_after_rollback(session: Session) -> bool:
+    """A listener of the application."""
+    dispatch: Any = session.dispatch
+    return not all(map(is_own_listener, (*dispatch.after_rollback, *dispatch.after_soft_rollback)))
+
+
+def is_own_listener(listener: object) -> bool:
+    return str(getattr(listener, "__module__", "")).startswith("assent.")
+
+
+def call_after_commit(session: Session) -> None:
+    session.dispatch.after_commit(session)
+
+
+@contextlib.contextmanager
+def mute_after_commit(session: Session) -> Iterator[None]:
+    """SQLAlchemy also reports the release of a savepoint as `after_commit`."""
+    dispatch: Any = session.dispatch
+    listeners = get_after_commit(session)
+    dispatch.after_commit = MutedListeners(listeners)
+    try:
+        yield
+    finally:
+        dispatch.after_commit = listeners
+
+
+def mute_empty_commit(session: Session) -> None:
+    """If its next commit has no work, that of a dependency for example, it must not announce the discarded work."""
+    dispatch: Any = session.dispatch
+    listeners = get_after_commit(session)
+
+    def note_commit(session: Any) -> None:
+        session.dispatch.after_commit = listeners
+        if session.get_transaction()._connections:
+            listeners(session)
+
+    if listeners:
+        dispatch.after_commit = MutedListeners(listeners, note_commit)
+
+
+class DeferredHooks:
+    """For a session whose commits precede the real one.  In `defer()`, they call no listener of the application
+    for `after_commit`, nor for the `after_transaction_end` that follows, which may discard the work of the first.
+    """
+
+    def __init__(self) -> None:
+        self.on_commit: Callable[[], object] = int  # not for a savepoint of the application
+        self._is_committing = False
+        self._calls: list[Callable[[], object]] = []
+
+    @contextlib.contextmanager
+    def defer(self, session: Session) -> Iterator[None]:
+        dispatch: Any = session.dispatch
+        commits, ends = get_after_commit(session), dispatch.after_transaction_end.for_modify(dispatch)
+        dispatch.after_commit = MutedListeners(commits, functools.partial(self._note_commit, commits))
+        dispatch.after_transaction_end = MutedListeners(ends, functools.partial(self._note_end, ends))
+        try:
+            yield
+        finally:
+            dispatch.after_commit, dispatch.after_transaction_end = commits, ends
+
+    def _note_commit(self, listeners: Any, session: Session) -> None:
+        self._is_committing = bool(listeners) and not session.in_nested_transaction()
+        if not session.in_nested_transaction():
+            self.on_commit()
+
+    def _note_end(self, listeners: Any, session: Session, transaction: SessionTransaction) -> None:
+        is_deferred, self._is_committing = self._is_committing and transaction.parent is None, False
+        for listener in list(listeners):
+            if is_deferred and not is_own_listener(listener):
+                self._calls.append(functools.partial(listener, session, transaction))
+            else:
+                listener(session, transaction)
+
+    def add_rollback(self, session: Session, transaction: SessionTransaction) -> None:
+        self._calls.insert(0, functools.partial(session.dispatch.after_rollback, session))
+        self._calls.append(functools.partial(session.dispatch.after_soft_rollback, session, transaction))
+
+    def call_ends(self) -> None:
+        while self._calls:
+            self._calls.pop(0)()
+
+
+def list_factory_listeners() -> list[str]:
+    """Those that only a subclass of `Session` has.  Each `sessionmaker` makes one."""
+    dispatch: Any = Session.dispatch
+    return sorted(
+        f"{getattr(listener, '__name__', 'a listener')} of {name}"
+        for name in dispatch._event_names
+        for classes in [dict(getattr(dispatch, name)._clslevel)]
+        for listener in {one for each in classes.values() for one in each if one not in classes.get(Session, ())}
+    )
+
+
+def check_factories(engine: object, remedy: str) -> None:
+    """Before a plain session is opened.  The engine of a `sessionmaker` cannot be found from its class."""
+    if engine not in checked_engines:
+        checked_engines.add(engine)
+        if listeners := list_factory_listeners():
+            warn_once(f"a sessionmaker has listeners that assent's session lacks ({', '.join(listeners)}): {remedy}")
+
+
+def check_methods() -> None:
+    for owner, name, count in (
+        (SessionTransaction, "_connection_for_bind", 3),
+        (SessionTransaction, "_prepare_impl", 1),
+        (Session, "_autoflush", 1),
+        (Session, "_delete_impl", 4),
+        (InstanceState, "_modified_event", 4),
+        (Connection, "_is_autocommit_isolation", 1),
+        (Connection, "_safe_close_cursor", 2),
+        (Connection, "_get_required_transaction", 1),
+    ):
+        inspect.signature(getattr(owner, name)).bind(*[None] * count)
+    inspect.signature(Session._merge).bind_partial(None, state=None)
+    inspect.getattr_static(sqlalchemy.NestedTransaction, "_savepoint")
+    count_connections(QueuePool(cast(Any, object)))
+    for name in {"_dbapi_connection", "_execution_options"} - set(Connection.__init__.__code__.co_names):
+        raise AttributeError(f"Connection has no {name}")
+    if "_connections" not in SessionTransaction.__init__.__code__.co_names:
+        raise AttributeError("SessionTransaction has no _connections")
+    if "_memoized_values" not in Mapper._memo.__code__.co_names:
+        raise AttributeError("Mapper has no _memoized_values")
+    inspect.getattr_static(sqlalchemy.Column, "_label")
+
+
+def check_listeners() -> None:
+    """Without a commit, which the application's listeners on all sessions would see."""
+    list_factory_listeners()
+    session = Session()
+    with mute_after_commit(session):
+        sqlalchemy.event.listen(session, "after_commit", check_methods)
+        is_muted = isinstance(session.dispatch.after_commit, MutedListeners)
+    if not is_muted or check_methods not in session.dispatch.after_commit:
+        raise TypeError("the listeners of after_commit cannot be replaced")
+
+
+try:
+    check_methods()
+    check_listeners()
+except (AttributeError, TypeError) as error:
+    raise ImportError(f"assent does not support SQLAlchemy {sqlalchemy.__version__}: {error}") from error

@@ -1,0 +1,402 @@
+"""Notices what SQLAlchemy's sessions and savepoints discard.  This module adds hooks when it is imported."""
+
+import contextlib
+import contextvars
+import functools
+import gc
+import sys
+import weakref
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from sqlalchemy import Connection, Engine, NestedTransaction, RootTransaction, event
+from sqlalchemy.engine import ExceptionContext
+from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
+
+from ..._base.blocking import identify_caller
+from ..._base.methods import name_calling_module, replace_method
+from ..._base.scope import Block, Scope, current, warn_once
+from ..._databases.enclosing import Enclosing
+from ..._databases.foreign import has_written
+from ..._databases.local import (
+    check_other_connection,
+    enlisted,
+    find_markers,
+    finish_results,
+    follow_failure,
+    follow_statement,
+)
+from ..._databases.savepoints import Effect, Span, check_last_call, find_scope, record_effect
+from ..._databases.sql_text import read_start
+from ..._diagnostics.missed_rows import ENDED_BY_DRIVER, forget_transaction, get_outside_transaction, transactions
+from ..._diagnostics.sqlalchemy_drops import forget_detached, watch_detached
+from . import overwrites as _sqlalchemy_overwrites  # noqa: F401  (for its listeners)
+from .hooks import create_server, describe_engine, end_watch, is_autocommit
+from .hooks import find_watch as find_connection_watch
+from .internals import JOINED, has_only_given_values, listen_to_changes, listen_to_closing, renew_savepoint
+
+WATCH = "_assent_watch"  # of a SessionTransaction
+WRITERS_MAX = 8
+CLOSED = "a session was closed with changes that it had not committed: call commit(), or rollback() to discard them"
+LATE = "a task has changed a session after its block had ended, and nothing has committed that: await it in the block"
+UNFLUSHED = (
+    "a savepoint has rolled back, but an object of another session was changed inside it, and may still be written: "
+    "set a savepoint in each session"
+)
+UNCOMMITTED = (
+    "a session that is not part of the block has uncommitted changes at its end: join it, or declare a deliberate "
+    "write by beginning it in assent.outside()"
+)
+
+# What to call before a connection rolls back a transaction or a savepoint, the last entry first.
+rollback_hooks: weakref.WeakKeyDictionary[object, list[Callable[[Connection], None]]] = weakref.WeakKeyDictionary()
+# The transactions of connections, and the sessions, that have got changes outside any block, each with its caller's id.
+writers: contextvars.ContextVar[tuple[tuple[weakref.ref[Any], int], ...]] = contextvars.ContextVar(
+    "assent_writers", default=()
+)
+# The warnings that are due if one of these writers ends without a commit.
+rollback_warnings: weakref.WeakKeyDictionary[object, str] = weakref.WeakKeyDictionary()
+# The transactions and sessions that were open when this module was imported.  Nothing says which thread has them.
+unseen = weakref.WeakSet(
+    found.session if isinstance(found, SessionTransaction) else found
+    for found in gc.get_referrers(RootTransaction, SessionTransaction)
+    if type(found) in (RootTransaction, SessionTransaction) and hasattr(found, "is_active") and found.is_active
+)
+
+
+def is_uncommitted(writer: object) -> bool:
+    return has_pending_changes(writer) if isinstance(writer, Session) else getattr(writer, "is_active", False)
+
+
+def record_writer(writer: object) -> None:
+    """The caller is recorded because its tasks inherit the variable."""
+    entry, scope = (weakref.ref(writer), hash(identify_caller())), current.get()
+    if entry not in writers.get() and not (scope is not None and scope.is_deliberate):
+        writers.set((*writers.get()[-WRITERS_MAX:], entry))
+
+
+def list_open_writers() -> list[object]:
+    found = (writer() for writer, caller in writers.get() if caller == hash(identify_caller()))
+    return list(filter(is_uncommitted, found))
+
+
+def watch_enclosing_writers(warning: str) -> None:
+    """The work that `warning` describes has committed by itself."""
+    for writer in list_open_writers():
+        owner: Any = writer if isinstance(writer, Session) else getattr(writer, "connection", None)
+        rollback_warnings.update(dict.fromkeys(filter(None, (writer, owner.get_nested_transaction())), warning))
+
+
+def report_rollback(writer: object) -> None:
+    if writer is not None and (warning := rollback_warnings.pop(writer, "")):
+        warn_once(warning)
+
+
+def list_enclosing(own: object) -> Iterator[Enclosing]:
+    for writer in list_open_writers():
+        if writer is not own:
+            yield Enclosing("a transaction of SQLAlchemy", "commit it first, or write in the block", True)
+    while unseen and own is None:
+        with contextlib.suppress(KeyError, RuntimeError):  # another thread is at work
+            if is_uncommitted(unseen.pop()):
+                remedy = "if it has written, commit it first or write in the block,"
+                yield Enclosing("a transaction of SQLAlchemy that is older than the library's hooks", remedy, False)
+
+
+def has_pending_changes(session: Session) -> bool:
+    return bool(session.new or session.deleted or any(map(session.is_modified, session.dirty)))
+
+
+def count_writes(connection: Connection) -> int:
+    markers = find_markers(connection.connection.driver_connection)
+    return create_server(connection).count().writes - (markers.statements if markers else 0)
+
+
+class SessionWatch:
+    """Follows a transaction or a savepoint that a session has begun in a block."""
+
+    def __init__(self, scope: Scope, session: Session, transaction: SessionTransaction) -> None:
+        # One that began by itself is also rolled back to release the connection after a read.
+        self.is_explicit = transaction.nested or transaction.origin is SessionTransactionOrigin.BEGIN
+        self.span = Span(scope.effects[-1], "a begin_nested()" if transaction.nested else "a session's transaction")
+        self.is_committing = False
+        self.is_open = True
+        self.is_failing = False  # an exception is about to close the session
+        self.earlier_writes: dict[Connection, int] = {}  # of the members on which it is a savepoint
+        self.change: Effect | None = None  # the first change of an object since the last flush
+        self._outlived: Block | None = None  # at whose end it had unflushed changes
+        self._is_late = False  # a task has used it after the successful end of its block
+        self._has_lost_write = False
+        self._has_failed_statement = False
+        self._exception = id(sys.exception())
+        self._session = weakref.ref(session)  # the pool reclaims the connection of a session that is lost
+        self._blocks: list[Block] = []  # in which it has been used
+        if not transaction.nested:
+            self.enter(scope)
+
+    def enter(self, scope: Scope) -> None:
+        """Except in a step, the session may belong to a block around this one."""
+        while isinstance(scope, Block) and isinstance(scope._outer, Block):
+            scope = scope._outer
+        self._is_late |= isinstance(scope, Block) and scope._watches and not scope.is_open and not scope.has_failed
+        if isinstance(scope, Block) and scope._watches and scope.is_open and self not in scope.final_checks:
+            scope.final_checks[self] = functools.partial(self._check_at_end, scope)
+            self._blocks = [*(block for block in self._blocks if block.is_open), scope]
+
+    def end(self) -> None:
+        self.is_open = False
+        for block in self._blocks:
+            block.final_checks.pop(self, None)
+
+    def _check_at_end(self, block: Block) -> None:
+        with contextlib.suppress(RuntimeError):  # another thread is changing the session
+            if (session := self._session()) is not None and has_pending_changes(session):
+                self._outlived = block
+                block.suspect(UNCOMMITTED)
+
+    def check_flush(self) -> None:
+        change, self.change = self.change, None
+        if change is not None and change.savepoint and isinstance(scope := find_scope(), Block):
+            scope.warn_before_commit(UNFLUSHED)
+        if self._outlived is not None and self._outlived.has_failed:
+            self._outlived.check_write(name := "the database of a session that has not joined")
+            self._outlived.note_open_write(name)
+
+    def has_written(self, connection: Connection) -> bool:
+        """By the server's account."""
+        if connection in self.earlier_writes:
+            return count_writes(connection) > self.earlier_writes[connection]
+        return (watch := find_connection_watch(connection)) is not None and watch.has_open_write()
+
+    def restart(self, connection: Connection) -> None:
+        """Its savepoint moves behind the work of another session, which its rollback then does not undo."""
+        renew_savepoint(connection)
+        self.earlier_writes[connection] = count_writes(connection)
+        self.span.restart(connection)
+        rollback_hooks[connection.get_nested_transaction()] = [self.note_connection_rollback]
+
+    def note_connection_rollback(self, connection: Connection) -> None:
+        if not self.is_open or connection.invalidated:
+            return
+        effects = [effect for effect in self.span.list_effects(connection) if effect.kind != "statement"]
+        kinds = {effect.kind for effect in effects if not effect.is_undone}
+        self._has_failed_statement |= "failed statement" in kinds
+        with contextlib.suppress(connection.dialect.loaded_dbapi.Error):  # the rollback reports a broken connection
+            self._has_lost_write |= bool(kinds - {"failed statement"}) if effects else self.has_written(connection)
+        self.span.undo(connection)
+
+    def note_rollback(self, had_pending_changes: bool) -> None:
+        has_lost_work = had_pending_changes or self._has_lost_write or self._has_failed_statement
+        if self.is_explicit or has_lost_work:
+            self.span.abandon()
+        if has_lost_work and (self.earlier_writes or JOINED in getattr(self._session(), "info", ())):
+            for block in self._blocks:
+                block.final_checks[check_last_call] = functools.partial(check_last_call, block, len(block.effects[-1]))
+
+    def note_exception(self) -> None:
+        self.is_failing |= sys.exception() is not None and id(sys.exception()) != self._exception
+
+    def note_close(self, had_pending_changes: bool) -> None:
+        if had_pending_changes or self._has_lost_write or self._has_failed_statement:
+            self.span.abandon()
+        if self.is_failing or not (had_pending_changes or self._has_lost_write):
+            return
+        if self._is_late:
+            warn_once(LATE)
+        for block in self._blocks:
+            block.suspect(CLOSED)
+            if self._has_lost_write and not block.is_open and not block.has_failed:
+                warn_once(CLOSED)
+
+
+def find_watch(transaction: SessionTransaction | None) -> SessionWatch | None:
+    return getattr(transaction, WATCH, None)
+
+
+@event.listens_for(Session, "after_transaction_create")
+def watch_transaction(session: Session, transaction: SessionTransaction) -> None:
+    if (transaction.parent is None or transaction.nested) and (scope := find_scope()) is not None:
+        vars(transaction)[WATCH] = SessionWatch(scope, session, transaction)
+        if "sqlalchemy.ext.asyncio" in sys.modules:  # the import needs greenlet
+            watch_async_sessions()
+
+
+@event.listens_for(Session, "before_attach")
+def note_change(session: Session, *instance: object) -> None:
+    """Its transaction may have begun before the block, for example with the query for the user."""
+    if (scope := find_scope()) is None:
+        record_writer(session)
+        return
+    if watch := find_watch(transaction := session.get_transaction()):
+        watch.enter(scope)
+    elif transaction is not None:
+        watch = vars(transaction)[WATCH] = SessionWatch(scope, session, transaction)
+        watch.span = Span([], "")  # its rollback may be that of a whole branch
+    if watch is not None and watch.change is None:
+        watch.change = Effect("change", "")
+        record_effect(scope, watch.change)
+
+
+listen_to_changes(note_change, watch_detached, forget_detached)
+
+
+@event.listens_for(Session, "before_flush")
+def check_flush(session: Session, *details: object) -> None:
+    if watch := find_watch(session.get_transaction()):
+        watch.check_flush()
+
+
+@event.listens_for(Session, "after_begin")
+def watch_connection(session: Session, transaction: SessionTransaction, connection: Connection) -> None:
+    if transaction.parent is None and (watch := find_watch(transaction)):
+        local = connection.get_nested_transaction() or connection.get_transaction()
+        rollback_hooks.setdefault(local, []).append(watch.note_connection_rollback)
+        if connection.in_nested_transaction() and id(connection.connection.driver_connection) in enlisted:
+            watch.earlier_writes[connection] = count_writes(connection)
+
+
+@event.listens_for(Session, "after_rollback")
+def note_session_rollback(session: Session) -> None:
+    report_rollback(session.get_nested_transaction() or session)
+    if watch := find_watch(session.get_nested_transaction() or session.get_transaction()):
+        watch.note_rollback(has_pending_changes(session))
+
+
+@event.listens_for(Session, "before_commit")
+def note_savepoint_commit(session: Session) -> None:
+    if watch := find_watch(session.get_nested_transaction()):
+        watch.is_committing = True
+
+
+@event.listens_for(Session, "after_transaction_end")
+def end_session_watch(session: Session, transaction: SessionTransaction) -> None:
+    """Closing a savepoint, or ending the transaction around it, rolls it back without `after_rollback`."""
+    if transaction.parent is None:
+        rollback_warnings.pop(session, None)
+    if transaction.nested and (outer := find_watch(session.get_transaction())):
+        outer.change = None
+    if watch := find_watch(transaction):
+        if transaction.nested and not watch.is_committing:
+            watch.span.abandon()
+        watch.end()
+
+
+def close_session(close: Callable[[Session], None], session: Session) -> None:
+    """No event precedes the loss of the pending changes."""
+    report_rollback(session)
+    if (watch := find_watch(session.get_transaction())) is None or not watch.is_open:
+        return close(session)
+    watch.note_exception()
+    had_pending_changes = has_pending_changes(session)
+    close(session)
+    return watch.note_close(had_pending_changes)
+
+
+async def close_async_session(close: Callable[..., Any], session: Any, *exception: object) -> None:
+    if watch := find_watch(session.sync_session.get_transaction()):
+        watch.note_exception()  # which the greenlet does not see
+    await close(session, *exception)
+
+
+for method_name in {"close", "reset"} & vars(Session).keys():
+    replace_method(Session, method_name, close_session)
+
+
+@functools.cache
+def watch_async_sessions() -> None:
+    from sqlalchemy.ext.asyncio import AsyncSession
+
+    for name in {"close", "aclose", "reset", "__aexit__"} & vars(AsyncSession).keys():
+        replace_method(AsyncSession, name, close_async_session)
+
+
+@event.listens_for(Engine, "after_cursor_execute")
+def record_write(connection: Connection, cursor: Any, sql: str, parameters: object, context: Any, many: bool) -> None:
+    scope, driver = find_scope(), connection.connection.driver_connection
+    is_write = has_written(cursor, sql) or (context is not None and context.is_crud and cursor.rowcount != 0)
+    check_other_connection(driver, connection.dialect.name, connection.engine.url.database, sql, is_write)
+    if scope is not None:
+        rows, is_plain = -1 if many else cursor.rowcount, functools.partial(has_only_given_values, context)
+        follow_statement(
+            connection, driver, lambda: describe_engine(connection.engine), sql, parameters, is_write, rows, is_plain
+        )
+    if not is_write:
+        is_empty_write = cursor.rowcount == 0 and read_start(sql, 6) in ("update", "delete")
+        if is_empty_write and connection.dialect.name in ("mysql", "mariadb") and (markers := find_markers(driver)):
+            markers.statements += 1  # the server counts statements, not rows
+        return
+    is_member = id(driver) in enlisted
+    if not is_member and (not connection.in_transaction() or is_autocommit(connection)):
+        return
+    if scope is not None:
+        description = f"a write to {describe_engine(connection.engine)}"
+        record_effect(scope, Effect("write" if is_member else "foreign write", description, connection))
+    elif not is_member:
+        record_writer(connection.get_transaction())
+
+
+@event.listens_for(Engine, "before_cursor_execute")
+def check_continuation(connection: Connection, *details: object) -> None:
+    """psycopg2's set_client_encoding() rolls back, for example, and its next statement begins another transaction."""
+    if connection.dialect.name == "postgresql" and writers.get() and not connection.invalidated:
+        driver, transaction = connection.connection.driver_connection, connection.get_transaction()
+        is_idle = getattr(getattr(driver, "info", None), "transaction_status", None) == 0  # libpq's PQTRANS_IDLE
+        if is_idle and transaction is not None and any(writer() is transaction for writer, _ in writers.get()):
+            get_outside_transaction(driver).losses.add(ENDED_BY_DRIVER)
+
+
+@event.listens_for(Engine, "begin")
+def forget_increments(connection: Connection) -> None:
+    if transactions:
+        forget_transaction(connection.connection.driver_connection)
+
+
+def check_results(connection: Connection, cursor: Any) -> None:
+    if enlisted and not connection.closed and not connection.invalidated:
+        finish_results(connection.connection.driver_connection, connection.dialect.name, cursor)
+
+
+listen_to_closing(check_results)
+
+
+@event.listens_for(Engine, "handle_error")
+def record_failure(context: ExceptionContext) -> None:
+    driver = None
+    if (connection := context.connection) is not None and not connection.closed and not connection.invalidated:
+        driver, engine = connection.connection.driver_connection, connection.engine
+        check_other_connection(driver, engine.dialect.name, engine.url.database, context.statement, None)
+        if context.statement is None and context.execution_context is None:  # no rollback follows a failed commit
+            report_rollback(connection.get_transaction())
+    if connection is not None:
+        follow_failure(connection, driver, context.statement, context.parameters)
+
+
+def run_rollback_hooks(connection: Connection, transaction: object) -> None:
+    for hook in reversed(rollback_hooks.pop(transaction, [])) if transaction is not None else ():
+        hook(connection)
+
+
+@event.listens_for(Engine, "rollback")
+def note_rollback(connection: Connection) -> None:
+    report_rollback(connection.get_transaction())
+    try:
+        run_rollback_hooks(connection, connection.get_transaction())
+    finally:
+        end_watch(connection)
+
+
+@event.listens_for(Engine, "rollback_savepoint")
+def note_savepoint_rollback(connection: Connection, *details: object) -> None:
+    report_rollback(connection.get_nested_transaction())
+    run_rollback_hooks(connection, connection.get_nested_transaction())
+
+
+def begin_nested(original: Callable[[Connection], NestedTransaction], connection: Connection) -> NestedTransaction:
+    hooks = rollback_hooks.setdefault(nested := original(connection), [])
+    if (scope := find_scope()) is not None:
+        span = Span(scope.effects[-1], "a begin_nested()")
+        hooks.append(span.undo if name_calling_module().startswith("sqlalchemy.orm.") else span.roll_back)
+    return nested
+
+
+replace_method(Connection, "begin_nested", begin_nested)

@@ -1,0 +1,1 @@
+"""Messages that commit with a local transaction."""

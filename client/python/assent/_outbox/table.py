@@ -1,0 +1,177 @@
+"""The statements on an outbox table; docs/reference/outbox.md describes it."""
+
+import base64
+import secrets
+import time
+from collections.abc import Sequence
+from typing import Any, NamedTuple, Protocol
+
+from .._base import json as _json
+from .._base.call import Call
+from .._databases.database import Database
+from .._databases.postgresql import PostgreSql
+from .message import Message
+
+# As in node/databases/identify.c.
+POSTGRESQL_LOCATION = (
+    "(select system_identifier || ':' || oid from pg_catalog.pg_control_system(), pg_catalog.pg_database "
+    "where datname = current_database())"
+)
+MYSQL_LOCATION = "sha2(concat_ws(' ', hex(@@hostname), @@port, hex(@@datadir), hex(database())), 256)"
+# A database of a running server.  The location itself would cost each insert a read of the control file.
+POSTGRESQL_SERVER = (
+    "pg_catalog.encode(pg_catalog.timestamptz_send(pg_catalog.pg_postmaster_start_time()), 'hex') "
+    "|| pg_catalog.current_database()"
+)
+OWNERS = "assent_outboxes"
+COLUMNS = "xid, url, ordering_key, payload, payload_bytes, options, step_options, parent, parent_branch"
+POSTGRESQL_VALUES = ", ".join(
+    f"cast(? as {'bytea' if name == 'payload_bytes' else 'text'})" for name in COLUMNS.split(", ")
+)
+# Each row gets the next value of AUTO_INCREMENT.  One that a savepoint has rolled back leaves a row without a message.
+STAMP = "insert into {table} (xid, url) {rows} on duplicate key update position = values(position)"
+STAMP_ROWS_MAX = 1000
+# The table or a privilege is missing, or the table is newer than the transaction's snapshot.
+ER_DENIED = (1142, 1143)
+ER_UNUSABLE = (1146, 1412)
+
+
+class Sender(Protocol):
+    """The open transaction of a framework."""
+
+    database: Database
+
+    async def query(self, sql: str, *values: object) -> Any:
+        """Run a statement with `?` for each value, and return its first row."""
+
+    async def change(self, sql: str, *values: object) -> int:
+        """The same, but return the number of rows that it has written."""
+
+
+class Denied(Exception):
+    """The sender's account may not use the table.  The argument is the remedy."""
+
+
+def build_parent_columns(parent: Call | None) -> tuple[str | None, str | None]:
+    """The row of an XA branch is visible only after the decision, so it merely follows the other branches."""
+    if parent is None:
+        return None, None
+    return (None, parent.xid) if parent.op == "prepare" else (parent.xid, parent.branch or None)
+
+
+class Table(NamedTuple):
+    """What the database's row in `assent_outboxes` says."""
+
+    owners: str
+    namespace: str
+    name: str
+    resource: str
+    xid_prefix: str
+    location: str  # on PostgreSQL, the POSTGRESQL_SERVER at which the recorded location was verified
+
+    async def insert(self, sender: Sender, message: Message, parent: Call | None) -> str | None:
+        """Return the row's xid, or None if the connection leads to a copy, or another cluster has taken the table."""
+        options = dict(message.fields)
+        xid = options.pop("xid", None) or f"{self.xid_prefix}{int(time.time()) & 0xFFFFFFFF:08x}{draw_suffix()}"
+        values = (
+            xid,
+            message.url,
+            message.ordering_key,
+            message.value if isinstance(message.value, str) else None,
+            message.value if isinstance(message.value, bytes) else None,
+            _json.encode(options) if options else None,
+            _json.encode(message.step_fields) if message.step_fields else None,
+            *build_parent_columns(parent),
+        )
+        insert, owner = f"insert into {self.name} ({COLUMNS})", (self.namespace, self.xid_prefix)
+        source = f"from {self.owners} where namespace = ? and xid_prefix = ?"
+        if isinstance(sender.database, PostgreSql):
+            server = POSTGRESQL_SERVER if self.location else "''"
+            sql = f"{insert} select {POSTGRESQL_VALUES} {source} and cast(? as text) = {server}"
+            return xid if await sender.change(sql, *values, *owner, self.location) else None
+        source += f" and location = {MYSQL_LOCATION}" if self.location else ""
+        # INSERT ... SELECT would lock the owner's row.
+        found = await query_unless(sender, f"select last_insert_id() {source}", *owner)
+        if found is None:
+            return None
+        marks, encoded = zip(*map(protect_text, values), strict=True)
+        await sender.change(f"{insert} values ({', '.join(marks)})", *encoded)
+        if found[0]:  # the application may still read it
+            await sender.database.execute("do last_insert_id(?)", found[0])
+        return xid
+
+
+def protect_text(value: object) -> tuple[str, object]:
+    """Return a placeholder and its value.  MySQL replaces the characters that a connection's set lacks with '?'."""
+    if isinstance(value, str) and not value.isascii():
+        return "convert(from_base64(?) using utf8mb4)", base64.b64encode(value.encode()).decode()
+    return "?", value
+
+
+def draw_suffix() -> str:
+    return secrets.token_urlsafe(9).replace("-", "0").replace("_", "1")
+
+
+def find_error_number(error: Exception) -> object:
+    return next(iter(getattr(error, "orig", error).args), None)
+
+
+async def query_unless(sender: Sender, sql: str, *values: object) -> Any:
+    """None also if MariaDB cannot read the table.  That error leaves the transaction as it was."""
+    try:
+        return await sender.query(sql, *values)
+    except Exception as error:
+        if find_error_number(error) not in ER_UNUSABLE:
+            raise
+    return None
+
+
+async def find_postgresql_owners(sender: Sender, created: str | None) -> str | None:
+    """Without an error, which would end the transaction."""
+    name = f"{created.rpartition('.')[0]}.{OWNERS}" if created and "." in created else OWNERS
+    found = await sender.query(
+        "select pg_catalog.concat(cast(relnamespace as regnamespace), '.', relname), "
+        "pg_catalog.has_table_privilege(oid, 'select') "
+        "from pg_catalog.pg_class where oid = pg_catalog.to_regclass(cast(? as text))",
+        name,
+    )
+    if found and not found[1]:
+        raise Denied(f"SELECT on {found[0]}")
+    return str(found[0]) if found else None
+
+
+async def read_table(sender: Sender, namespace: str, created: str | None) -> Table | None:
+    """Find the namespace's table in the sender's database.  `created` is its name, if the cluster has given that."""
+    select = "select table_name, resource, xid_prefix, location"
+    if isinstance(sender.database, PostgreSql):
+        if not (owners := await find_postgresql_owners(sender, created)):
+            return None
+        may_insert = "pg_catalog.has_table_privilege(pg_catalog.to_regclass(table_name), 'insert')"
+        row = await sender.query(f"{select}, {may_insert} from {owners} where namespace = ?", namespace)
+        if row and row[4] is False:
+            raise Denied(f"INSERT on {row[0]}")
+        if not row or not row[4]:
+            return None
+        verify = f"select {POSTGRESQL_SERVER} where {POSTGRESQL_LOCATION} = cast(? as text)"
+        server = await sender.query(verify, row[3]) if row[3] else [""]
+        return Table(owners, namespace, row[0], row[1], row[2], server[0]) if server else None
+    try:
+        row = await query_unless(sender, f"{select} from {OWNERS} where namespace = ?", namespace)
+        if row:
+            await sender.database.execute(STAMP.format(table=row[0], rows="select '', '' from dual where false"))
+    except Exception as error:
+        if find_error_number(error) in ER_DENIED:
+            raise Denied(f"SELECT on {OWNERS}, and SELECT, INSERT and UPDATE on {created or 'its table'}") from error
+        if find_error_number(error) not in ER_UNUSABLE:
+            raise
+        return None
+    return Table(OWNERS, namespace, *row) if row else None
+
+
+async def stamp_rows(database: Database, table: str, xids: Sequence[str]) -> None:
+    """On MariaDB and MySQL, give the rows their final positions.  PostgreSQL has a deferred trigger for that."""
+    for start in range(0, len(xids), STAMP_ROWS_MAX):
+        part = xids[start : start + STAMP_ROWS_MAX]
+        await database.execute(
+            STAMP.format(table=table, rows="values " + ", ".join(["(?, 'void:')"] * len(part))), *part
+        )

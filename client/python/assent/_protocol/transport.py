@@ -1,0 +1,523 @@
+"""Requests to a list of nodes: failover, leader redirects and retries under one idempotency key."""
+
+import asyncio
+import contextlib
+import copy
+import itertools
+import os
+import random
+import secrets
+import ssl
+import time
+import urllib.parse
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import Any, NamedTuple
+
+import httpcore
+import httpx
+
+from .._base import json as _json
+from .._base.blocking import is_blocking, resolve, run_concurrently, sleep
+from .._errors import Error, OutcomeUnknown
+from .cluster import NO_IDENTITY, UNKNOWN, Binding, Cluster, Membership, find_xid, log, read_cluster
+
+Token = str | Callable[[], str | Awaitable[str]]
+Trace = Callable[[dict[str, str]], object]
+# The layer below httpx, whose URLs, cookies and redirects would add two thirds to the CPU time of a request.
+Pool = httpcore.ConnectionPool | httpcore.AsyncConnectionPool
+
+CONNECT_SECONDS = 2.0
+KEEPALIVE_SECONDS = 5.0
+PAUSE_SECONDS_MAX = 1.0
+# How long an endpoint that does not respond delays the first request.  Every further round adds as much.
+PROBE_SECONDS = 1.0
+# An idle client verifies its cluster's identity before it reports it.
+FRESH_SECONDS = 1.0
+# After a failure, or a redirect to an address that is not listed, followers forward requests for this long.
+FORWARD_SECONDS = 30.0
+# With these statuses a node states that it has not run the request.
+NOT_RUN = (429, 503, 507)
+# Refusals by the state machine.  They are stored under the key, so they also answer for earlier attempts.
+STORED = (404, 409, 422)
+# The moves of its namespace that one request follows.
+MOVES_MAX = 8
+TARGET_CHARACTERS = "/:@!$&'()*+,;=?%"
+
+
+def quote(segment: str) -> str:
+    """Encode one segment of a path.  HTTP clients would remove the segments `.` and `..`."""
+    return urllib.parse.quote(segment, safe="").replace(".", "%2E")
+
+
+def parse_node(address: str, scheme: str) -> httpx.URL:
+    try:
+        url = httpx.URL(address if "://" in address else f"{scheme}://{address}")
+    except httpx.InvalidURL as error:
+        raise ValueError(f"{address!r} is not the address of a node: {error}") from None
+    if url.scheme not in ("http", "https") or not url.host or url.raw_path != b"/" or url.userinfo:
+        raise ValueError(f"{address!r} is not the address of a node: write HOST:PORT or https://HOST:PORT")
+    return url
+
+
+def encode_header(name: str, value: str) -> bytes:
+    if not value.isprintable() or value != value.strip():
+        raise ValueError(f"{name} has a control character, or a space at its start or end")
+    return value.encode()
+
+
+def encode_request(method: str, path: str, fields: Mapping[str, Any]) -> tuple[str, bytes | None, float]:
+    """Return the path with its query, the body, and the seconds for which the node may delay its response."""
+    path, query, body, wait_ms = urllib.parse.quote(path.lstrip("/"), safe=TARGET_CHARACTERS), dict(fields), None, 0
+    if method in ("POST", "PUT"):
+        if path != "freeze":  # whose waitMs is an ordinary field
+            wait_ms = query.pop("waitMs", 0)
+        body, query = _json.encode(query).encode(), {"waitMs": wait_ms} if wait_ms else {}
+    texts = {name: value if isinstance(value, str) else _json.encode(value) for name, value in query.items()}
+    if texts:
+        path += "?" + urllib.parse.urlencode(texts, quote_via=urllib.parse.quote)
+    return f"/api/v1/{path}", body, wait_ms / 1000
+
+
+class Failure(Exception):
+    """One attempt has failed."""
+
+    def __init__(self, code: str, message: str, *, status: int = 0, may_have_run: bool = False, pause: float = 0):
+        self.error = Error(code, message)
+        self.status = status  # of a node's response; 0 without one
+        self.may_have_run = may_have_run
+        self.pause = pause
+
+
+class Response(NamedTuple):
+    status_code: int
+    headers: dict[str, str]  # by names in title case
+    content: bytes
+
+
+def parse_response(node: httpx.URL, response: Response) -> dict[str, Any]:
+    status = response.status_code
+    try:
+        body = _json.decode(response.content)
+        if body["success"]:
+            return dict(body["data"])
+        code, message = body["error"]["code"], body["error"]["message"]
+    except (ValueError, LookupError, TypeError):  # a proxy's response, which may have forwarded the request
+        raise Failure("PROTOCOL", f"{node}: HTTP {status} without a response of assent", may_have_run=True) from None
+    after = response.headers.get("Retry-After", "")
+    raise Failure(
+        code,
+        message,
+        status=status,
+        may_have_run=status >= 500 and status != 501 and status not in NOT_RUN,
+        pause=int(after) if status == 429 and after.isdecimal() else 0,
+    )
+
+
+class Location:
+    """Where a client's namespace is.  All copies of a transport share it."""
+
+    def __init__(self, nodes: list[httpx.URL], membership: Membership) -> None:
+        self.cluster = nodes, membership
+        self.has_moved = False
+        self.timestamp = 0  # the largest that the client has returned
+
+
+class Transport:
+    """Threads and tasks may share it: a race on `_current` or `_forward_until` costs at most one attempt."""
+
+    def __init__(
+        self,
+        is_async: bool,
+        nodes: Sequence[str],
+        *,
+        namespace: str,
+        token: Token | None,
+        tls: ssl.SSLContext | None,
+        timeout: float,
+        trace: Trace | None,
+        cluster_identity: str | None = None,
+    ) -> None:
+        self._nodes = [parse_node(node.strip(), "https" if tls else "http") for node in nodes if node.strip()]
+        if not self._nodes:
+            raise ValueError("no node is given: pass their addresses, or set ASSENT_ENDPOINTS")
+        schemes = {node.scheme for node in self._nodes}
+        if (token or tls) and "http" in schemes:
+            raise ValueError("with a token or TLS settings, every node needs an https:// address")
+        if timeout <= 0:
+            raise ValueError("timeout must be positive")
+        self.namespace = namespace
+        self._token = token
+        self._timeout = timeout
+        self._trace = trace
+        self.resources: dict[str, tuple[float, dict[str, Any]]] = {}  # the cache of `_resource`
+        self._membership = Membership([node.netloc.decode() for node in self._nodes], cluster_identity)
+        self._location = Location(self._nodes, self._membership)
+        self._successor: Transport | None = None
+        self._has_credentials = bool(token or tls)
+        self._current = 0
+        self._forward_until = 0.0
+        headers = self._headers = {b"Content-Type": b"application/json", b"User-Agent": b"assent-python"}
+        if namespace:
+            headers[b"X-Assent-Namespace"] = encode_header("the namespace", namespace)
+        application = (os.environ.get("ASSENT_APPLICATION") or os.environ.get("OTEL_SERVICE_NAME", "")).strip()
+        if application.isprintable() and 0 < len(application.encode()) <= 128:  # only a label, so never an error
+            headers[b"Assent-Application"] = application.encode()
+        if tls is None:  # loading the system's CAs is slow, and plain HTTP needs none
+            tls = ssl.create_default_context() if "https" in schemes else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self._tls = tls
+        self._twin: Transport | None = None
+        self._is_async = is_async
+        self._pools: dict[tuple[int, asyncio.AbstractEventLoop | None], Pool] = {}
+
+    def adapt(self) -> "Transport":
+        """Return a transport for the caller, which may be synchronous although the client is not, or the reverse."""
+        if self._is_async != is_blocking.get():
+            return self
+        if self._twin is None:
+            twin = copy.copy(self)
+            twin._is_async, twin._pools, twin._twin = not self._is_async, {}, self
+            twin._successor = None
+            self._twin = twin
+        return self._twin
+
+    def _locate(self) -> "Transport":
+        """Return the transport to the cluster that has the namespace, as far as the client knows."""
+        nodes, membership = self._location.cluster
+        if membership is self._membership:
+            return self
+        successor = self._successor
+        if successor is None or successor._membership is not membership:
+            successor = self._successor = self._copy_for(nodes, membership)
+        return successor
+
+    def _copy_for(self, nodes: list[httpx.URL], membership: Membership) -> "Transport":
+        other = copy.copy(self)
+        other._nodes, other._membership, other._current, other._successor = nodes, membership, 0, None
+        return other
+
+    def _get_pool_key(self) -> tuple[int, asyncio.AbstractEventLoop | None]:
+        return os.getpid(), asyncio.get_running_loop() if self._is_async else None
+
+    def _get_pool(self) -> Pool:
+        """Processes that shared a socket would read each other's responses, and a socket belongs to one event loop."""
+        key = self._get_pool_key()
+        if key not in self._pools:
+            for pid, loop in list(self._pools):
+                if loop is not None and loop.is_closed():
+                    self._pools.pop((pid, loop), None)
+            kind = httpcore.AsyncConnectionPool if self._is_async else httpcore.ConnectionPool
+            pool = kind(
+                self._tls, max_connections=None, max_keepalive_connections=64, keepalive_expiry=KEEPALIVE_SECONDS
+            )
+            self._pools.setdefault(key, pool)
+        return self._pools[key]
+
+    async def close(self) -> None:
+        """Close the connections of this process and event loop."""
+        pool = self._get_pool()
+        if isinstance(pool, httpcore.ConnectionPool):
+            pool.close()
+        else:
+            await pool.aclose()
+            if self._twin is not None:
+                await self._twin.close()
+
+    async def post(self, path: str, **fields: Any) -> dict[str, Any]:
+        return await self.request("POST", path, _json.name_fields(**fields))
+
+    async def request(
+        self, method: str, path: str, fields: Mapping[str, Any], key: str | None = None, timeout: float | None = None
+    ) -> dict[str, Any]:
+        """Return the response's `data`.  Raise Error only if no attempt can have taken effect."""
+        headers: dict[str, str] = {}
+        xid, given_key = find_xid(method, path, fields), key
+        if self._trace is not None:
+            self._trace(headers)
+        if method != "GET":
+            key = headers["Idempotency-Key"] = key or secrets.token_hex(16)
+        target, body, wait = encode_request(method, path, fields)
+        timeout = timeout or self._timeout
+        deadline = time.monotonic() + timeout + wait
+        may_refresh, pause = callable(self._token), 0.02
+        ran_in: Cluster | None = None  # where an attempt may have taken effect
+        here, moves = self._locate(), 0  # a request changes its cluster only if that has refused it
+        for rounds in itertools.count(1):
+            # A third of the time for each attempt: a node that hangs leaves time for two others.
+            limit = max(min(timeout / 3 + wait, deadline - time.monotonic()), 0.1)
+            binding = None
+            try:
+                binding, index = await here._select_node(min(limit, timeout / 3, rounds * PROBE_SECONDS))
+                if ran_in not in (None, NO_IDENTITY, binding.cluster):
+                    raise Error("FOREIGN", f"{binding.cluster} has replaced {ran_in}, where the request may have run")
+                binding.check_work(path, xid, given_key)
+                data = await here._attempt(binding, index, method, target, headers, body, limit)
+            except Failure as failure:
+                last = failure
+            except Error as error:
+                last = Failure(error.code, error.message)
+                break
+            except BaseException:  # such as a cancellation
+                if binding is not None and method != "GET":
+                    binding.record_work(xid, key)
+                raise
+            else:
+                if method != "GET":
+                    binding.record_work(xid or data.get("xid"), given_key)
+                return data
+            if binding is not None and last.error.code == "NAMESPACE_MOVED" and moves < MOVES_MAX:
+                try:
+                    await here._follow_move(binding, min(limit, timeout / 3, rounds * PROBE_SECONDS))
+                except (Failure, Error) as obstacle:
+                    is_final = isinstance(obstacle, Error)
+                    why = obstacle.message if isinstance(obstacle, Error) else obstacle.error.message
+                    message = f"{last.error.message}; the client has not followed: {why}"
+                    last = Failure("NAMESPACE_MOVED", message, status=last.status if is_final else 0)
+                else:
+                    if self._locate()._membership is not here._membership:
+                        ran_in = ran_in and NO_IDENTITY  # the target has the source's stored responses
+                    here, moves = self._locate(), moves + 1
+                    continue
+            if binding is not None and last.error.code == "TXN_NOT_FOUND":
+                binding.check_absence(xid)
+            if last.status in STORED:
+                raise last.error
+            if binding is not None and last.may_have_run and method != "GET":
+                binding.record_work(xid, key)
+                ran_in = binding.cluster
+                if last.error.code == "FOREIGN":  # a repetition would run it in a second cluster
+                    break
+            if last.status == 401 and may_refresh:
+                may_refresh = False
+            elif last.status and last.status not in NOT_RUN and not last.may_have_run:
+                break
+            delay = max(random.uniform(pause / 2, pause), last.pause)
+            if time.monotonic() + delay >= deadline:
+                break
+            await sleep(delay)
+            pause = min(2 * pause, PAUSE_SECONDS_MAX)
+        if ran_in is not None:
+            raise OutcomeUnknown(str(last.error), fields.get("xid"), key)
+        raise last.error
+
+    async def _follow_move(self, binding: Binding, limit: float) -> None:
+        """Switch the client to the cluster that this one names.  An Error is final, a Failure is not."""
+        move = await self._attempt(binding, self._current, "GET", "/api/v1/namespace/move", {}, None, limit)
+        if move["status"] not in ("MOVED", "ARRIVING"):  # it has come back
+            return
+        if not move["follow"]:
+            raise Error("NAMESPACE_MOVED", "the move was made without --follow")
+        try:
+            nodes = [parse_node(node.strip(), "http") for node in move["endpoints"].split(",")]
+            membership = Membership([node.netloc.decode() for node in nodes], move["cluster"] or "", binding)
+        except ValueError as error:
+            raise Error("NAMESPACE_MOVED", str(error)) from None
+        self._check_trust(nodes)
+        await self._copy_for(nodes, membership)._select_node(limit)
+        if self._location.cluster[1] is not self._membership:  # another request was faster
+            return
+        self._location.has_moved = True
+        self._location.cluster = nodes, membership
+        self.resources.clear()
+        log.warning(
+            "the namespace %r has moved to cluster %s at %s: the client follows, but its configuration is outdated",
+            self.namespace,
+            move["cluster"],
+            move["endpoints"],
+        )
+
+    def _check_trust(self, nodes: Sequence[httpx.URL]) -> None:
+        """A client with credentials has only https:// addresses."""
+        uses_tls = any(node.scheme == "https" for node in self._nodes)
+        for node in nodes:
+            if uses_tls and node.scheme != "https":
+                raise Error("NAMESPACE_MOVED", f"{node} does not use TLS")
+        if self._has_credentials and self._tls.verify_mode == ssl.CERT_NONE:
+            raise Error("NAMESPACE_MOVED", "it has credentials, and does not verify certificates")
+        if not uses_tls and any(node.scheme == "https" for node in nodes):
+            self._tls.load_default_certs()
+
+    async def fetch_timestamp(self) -> int:
+        """After a move, wait until the target's clock has passed the source's."""
+        location, deadline = self._location, time.monotonic() + self._timeout
+        floor = location.timestamp
+        while (timestamp := int((await self.post("tso"))["timestamp"])) <= floor and location.has_moved:
+            if time.monotonic() >= deadline:
+                raise Error("BUSY", "the clock of the namespace's new cluster is behind that of the old one")
+            await sleep(0.05)
+        if timestamp > location.timestamp:
+            location.timestamp = timestamp
+        return timestamp
+
+    async def fetch_identity(self) -> str | None:
+        """Return the identity of the client's cluster, after learning it if need be."""
+        if (here := self._locate()) is not self:
+            return await here.fetch_identity()
+        if self._membership.binding is None:
+            await self._learn_cluster()
+        elif time.monotonic() - self._membership.verified_at > FRESH_SECONDS:
+            self._membership.verified_at = time.monotonic()
+            self._membership.binding.confirmed.discard(self._current)
+            with contextlib.suppress(Error, Failure):
+                await self._select_node(PROBE_SECONDS)
+        binding = self._membership.binding
+        return binding.cluster.identity or None if binding else None
+
+    async def _learn_cluster(self) -> None:
+        deadline = time.monotonic() + self._timeout
+        for rounds in itertools.count(1):
+            try:
+                await self._select_node(min(self._timeout / 3, rounds * PROBE_SECONDS))
+                return
+            except Failure as failure:
+                delay = min(0.02 * rounds, PAUSE_SECONDS_MAX)
+                if time.monotonic() + delay >= deadline:
+                    raise failure.error from None
+            await sleep(delay)
+
+    async def _select_node(self, limit: float) -> tuple[Binding, int]:
+        """Return an endpoint that is known to belong to the client's cluster.  An Error is final, a Failure is not."""
+        binding, index = self._membership.binding, self._current
+        if binding is not None and index in binding.confirmed:
+            return binding, index
+        try:
+            if binding is not None and await self._probe(index, limit) == binding.cluster:
+                binding.confirmed.add(index)
+                return binding, index
+            # Its own cluster gets more time to respond before a client leaves it.
+            binding, index = await self._survey_nodes(binding, index, limit if binding is None else 2 * limit)
+        except Failure:
+            self._pass_node(index)
+            raise
+        self._current = index
+        return binding, index
+
+    async def _survey_nodes(self, before: Binding | None, start: int, limit: float) -> tuple[Binding, int]:
+        found: dict[int, Cluster] = {}
+        failures: dict[int, Failure] = {}
+
+        async def probe(index: int) -> None:
+            try:
+                found[index] = await self._probe(index, limit)
+            except Failure as failure:
+                failures[index] = failure
+
+        order = [(start + step) % len(self._nodes) for step in range(len(self._nodes))]
+        await run_concurrently([probe(index) for index in order])
+        self._membership.apply_survey(before, found)
+        binding = self._membership.binding
+        if binding is not before:
+            self.resources.clear()
+        for index in order:
+            if binding is not None and found.get(index) == binding.cluster:
+                return binding, index
+        raise Failure("FOREIGN", self._membership.describe_survey(found)) if found else failures[start]
+
+    async def _probe(self, index: int, limit: float) -> Cluster:
+        """Ask an endpoint for its cluster."""
+        node = self._nodes[index]
+        try:
+            response = await self._send(node, "GET", "/livez", {}, None, limit)
+            doubtful = response.status_code != 200 or self._membership.get_wanted_identity()
+            if doubtful and read_cluster(response.headers) == NO_IDENTITY:
+                # A proxy may pass only the API, or respond to health checks itself.
+                response = await self._send(node, "GET", "/api/v1/whoami", await self._encode({}), None, limit)
+            cluster = read_cluster(response.headers)
+            if cluster == NO_IDENTITY and response.status_code in (502, 503, 504):
+                parse_response(node, response)
+        except Failure as failure:
+            raise Failure(failure.error.code, failure.error.message) from failure
+        if cluster == UNKNOWN:
+            raise Failure("NO_LEADER", f"{node} does not know the identity of its cluster yet")
+        self._membership.verified_at = time.monotonic()
+        return cluster
+
+    def _pass_node(self, index: int) -> None:
+        self._current = (index + 1) % len(self._nodes)
+        self._forward_until = time.monotonic() + FORWARD_SECONDS
+
+    async def _encode(self, headers: Mapping[str, str]) -> dict[bytes, bytes]:
+        encoded = {name.encode(): encode_header(name, value) for name, value in headers.items()}
+        if self._token:
+            encoded[b"Authorization"] = await self._get_authorization(self._token)
+        return encoded
+
+    async def _attempt(
+        self,
+        binding: Binding,
+        index: int,
+        method: str,
+        target: str,
+        headers: Mapping[str, str],
+        body: bytes | None,
+        limit: float,
+    ) -> dict[str, Any]:
+        encoded = await self._encode({**headers, **binding.headers})
+        try:
+            if len(self._nodes) > 1 and time.monotonic() >= self._forward_until:
+                direct = {**encoded, b"X-Assent-Forward": b"never"}
+                response = await self._send(self._nodes[index], method, target, direct, body, limit)
+                if response.status_code != 307:
+                    return self._accept_response(binding, index, response)
+                index = await self._follow_redirect(binding, response.headers.get("Location", ""), index)
+            response = await self._send(self._nodes[index], method, target, encoded, body, limit)
+            return self._accept_response(binding, index, response)
+        except Failure as failure:
+            if failure.status == 0:
+                binding.confirmed.discard(index)
+            if failure.status == 0 or failure.status >= 500:
+                self._pass_node(index)
+            raise
+
+    def _accept_response(self, binding: Binding, index: int, response: Response) -> dict[str, Any]:
+        node, status = self._nodes[index], response.status_code
+        cluster = read_cluster(response.headers)
+        if cluster == binding.cluster:
+            self._membership.verified_at = time.monotonic()
+        elif cluster == UNKNOWN:
+            pass  # it has refused the request if that named a cluster
+        elif binding.cluster == NO_IDENTITY:
+            self._membership.accept_upgrade(binding, cluster, index)
+        elif cluster != NO_IDENTITY or status < 300 or status in STORED:  # other errors may be those of a proxy
+            # Only an old node ignores the identity in a request.
+            message = f"{node} belongs to another cluster: {cluster}, not {binding.cluster}"
+            raise Failure("FOREIGN", message, may_have_run=cluster == NO_IDENTITY or status < 300)
+        return parse_response(node, response)
+
+    @staticmethod
+    async def _get_authorization(token: Token) -> bytes:
+        try:
+            text = token if isinstance(token, str) else await resolve(token())
+            return b"Bearer " + encode_header("the token", text.removeprefix("\ufeff").strip())
+        except Exception as error:
+            raise Failure("UNAUTHENTICATED", f"no token: {type(error).__name__}: {error}", status=401) from error
+
+    async def _follow_redirect(self, binding: Binding, location: str, index: int) -> int:
+        """Only listed nodes get the token, and the leader's own address may be unreachable from here."""
+        for listed, node in enumerate(self._nodes):
+            if location.startswith(str(node.join("/"))):
+                if listed not in binding.confirmed:
+                    with contextlib.suppress(Failure):
+                        if await self._probe(listed, PROBE_SECONDS) == binding.cluster:
+                            binding.confirmed.add(listed)
+                if listed in binding.confirmed:
+                    self._current = listed
+                    return listed
+        self._forward_until = time.monotonic() + FORWARD_SECONDS
+        return index
+
+    async def _send(
+        self, node: httpx.URL, method: str, target: str, headers: dict[bytes, bytes], body: bytes | None, limit: float
+    ) -> Response:
+        url = httpcore.URL(scheme=node.raw_scheme, host=node.raw_host, port=node.port, target=target)
+        fields = [(b"Host", node.netloc), *(self._headers | headers).items()]
+        timeout = {"connect": min(limit, CONNECT_SECONDS), "read": limit, "write": limit, "pool": limit}
+        try:
+            sent = self._get_pool().request(method, url, headers=fields, content=body, extensions={"timeout": timeout})
+            response: httpcore.Response = await resolve(sent)
+        except (httpcore.TimeoutException, httpcore.NetworkError, httpcore.ProtocolError) as error:
+            connected = not isinstance(error, httpcore.ConnectError | httpcore.ConnectTimeout)
+            raise Failure(
+                "UNREACHABLE", f"{node}: {str(error) or type(error).__name__}", may_have_run=connected
+            ) from error
+        received = {name.decode().title(): value.decode("latin-1") for name, value in response.headers}
+        return Response(response.status, received, response.content)

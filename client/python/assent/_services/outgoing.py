@@ -1,0 +1,321 @@
+"""A request to another service within a transaction, whichever HTTP client sends it."""
+
+import contextlib
+import secrets
+import time
+from collections.abc import Callable, Iterator, MutableMapping, Sequence
+from typing import Any, NamedTuple
+from urllib.parse import unquote_plus
+
+import httpx
+
+from .._base.scope import (
+    SERVICES,
+    Block,
+    Spawned,
+    background,
+    current,
+    find_watching_scope,
+    get_transaction,
+    warn_once,
+    warn_or_refuse,
+)
+from .._databases.savepoints import record_call
+from .._diagnostics.plain_requests import find_address, listed
+from .._diagnostics.unseen_writes import TABLES_HEADER
+from .._errors import Error, OutcomeUnknown
+from .._protocol.cluster import IDENTITY_HEADER
+from .._transactions.transaction import BaseTransaction
+from .propagation import (
+    KEEPS_METHOD,
+    NOT_FOUND,
+    NOT_MODIFIED,
+    OUTSIDE_HEADER,
+    REFUSAL_HEADER,
+    SAFE_METHODS,
+    SEE_OTHER,
+    STEP_HEADER,
+    TRANSACTION_HEADER,
+    VOTE_HEADER,
+    Invitation,
+    Key,
+    format_invitation,
+    keeps_path,
+    names_path,
+    read_keys,
+)
+
+Headers = MutableMapping[str, str]
+
+# Of a request in a transaction without a timeout.  It ends with the request's vote.
+TIMEOUT_MS = 60_000
+REDIRECTS = (301, 302, 303, 307, 308)
+UNDONE_TWICE = (
+    "a compensation sends a request to a listed service.  The step's own requests were part of the transaction, and "
+    "are undone already: remove this request, or send both in assent.outside()"
+)
+CUT_BODY = (
+    "the body of a response has failed after its request had done its work, and that work commits: let the exception "
+    "leave the transaction, unless the request may count as done"
+)
+IDLE_TARGET = (
+    "{} has reported success without a write, after a redirect from another path.  If it is a login or error page, the "
+    "caller commits alone: do not let the client follow that redirect"
+)
+UNREPEATED = (
+    "{}, and was not repeated with the same method and body.  If that service does not join, its work may have been "
+    "committed"
+)
+UNLISTED = (
+    "an intercepted client sends a request to a URL that is not listed, and a rollback will not undo it: list that "
+    "service, or send the request in assent.outside()"
+)
+
+
+class Message(NamedTuple):
+    """A request of any HTTP client."""
+
+    method: str
+    url: httpx.URL
+    headers: Headers
+    body: object  # its bytes, or the object that produces them
+
+    def may_write(self) -> bool:
+        return self.method not in SAFE_METHODS
+
+    def is_try_of(self, xid: str) -> bool:
+        """Whether it has the headers that `register()` returns."""
+        named = self.headers.get("Assent-Xid", "")
+        return self.headers.get("Assent-Op") == "try" and xid in (named, unquote_plus(named))
+
+    def name_service(self) -> str:
+        return f"the service {self.url.netloc.decode()}"
+
+    def identify(self, location: str = "") -> object:
+        """What a repetition has in common with it."""
+        return self.method, self.url.join(location).copy_with(fragment=None), self.body or b""
+
+
+class ServiceCall:
+    """A context for sending it.  The transaction can commit only after its vote, or that of its repetition."""
+
+    def __init__(self, tx: BaseTransaction, message: Message, repeated: "ServiceCall | None") -> None:
+        self._tx = tx
+        self._message = message
+        self._name = f"{message.method} {message.url.scheme}://{message.url.netloc.decode()}{message.url.path}"
+        self._scope = current.get() or tx._scope
+        self.xid = f"xa-{int(time.time()) & 0xFFFFFFFF:08x}{secrets.token_hex(12)}"
+        self.has_response = False
+        self._has_work = False  # by its vote
+        self.awaited: list[object] = []  # identifies the requests of which one must repeat it
+        self.attempts: list[Message] = [message] if repeated is None else [message, *repeated.attempts]
+        self.repetition: ServiceCall | None = None
+        tx._expect_child(self, f"{self._name} is still in progress")
+
+    def __enter__(self) -> None:
+        pass
+
+    def _find_last(self) -> "ServiceCall":
+        return self if self.repetition is None else self.repetition._find_last()
+
+    def __exit__(self, kind: type[BaseException] | None, *details: object) -> None:
+        if kind is not None and not self._find_last().awaited:
+            self._tx._fail(f"{self._name} has failed with {kind.__name__}")
+
+    def replace(self, repetition: "ServiceCall") -> None:
+        self.repetition, self.has_response = repetition, True
+        self._tx._accept_vote(self)
+
+    def _has_moved(self, location: str) -> bool:
+        """Whether it may change data, and the application has sent it to another path."""
+        return self._message.may_write() and not keeps_path(location, [self.attempts[-1].url.path])
+
+    @contextlib.contextmanager
+    def watch_body(self) -> Iterator[None]:
+        """The application may take the failure of a streamed body for that of the request."""
+        try:
+            yield
+        except Exception:
+            if (last := self._find_last())._has_work:
+                self._tx._unrepeatable.append(last._message.identify())
+                self._tx._scope.warn_before_commit(CUT_BODY)
+            raise
+
+    async def check(self, status: int, headers: Headers) -> OutcomeUnknown | None:
+        """Return the error to raise in place of the response.  Only the first response counts."""
+        if self.has_response:
+            return None
+        self.has_response = True
+        vote, refusal, is_success = headers.get(VOTE_HEADER), headers.get(REFUSAL_HEADER), 200 <= status < 300
+        if (is_success or status in (*SEE_OTHER, NOT_MODIFIED)) and vote == f"{self.xid}=commit":
+            if write := headers.get(OUTSIDE_HEADER):
+                self._tx._scope.tolerate_write(f"in {self._name}, {write}")
+            self._tx._tables.add_unseen(headers.get(TABLES_HEADER), self._message.name_service())
+            if TABLES_HEADER in headers:
+                self._tx._commit_order.record_request()
+            self._has_work = reports_work(headers)
+            if not self._has_work and self._has_moved(str(self._message.url)):
+                self._tx._scope.doubts.add(IDLE_TARGET.format(self._name))
+            if STEP_HEADER in headers:
+                await record_call(self._scope, "step", f"a step of {self._name}")
+            elif self._has_work or self._message.may_write():
+                await record_call(self._scope, "request", self._name)
+            self._tx._accept_vote(self)
+            return None
+        if is_success and vote is None and self._message.is_try_of(self._tx.xid):  # its cancel undoes it
+            self._tx._accept_vote(self)
+            return None
+        if status == NOT_FOUND and vote == f"{self.xid}=empty" and await self._tx._end_child(self.xid):
+            self._tx._accept_vote(self)
+            return None
+        failure = f"{self._name} has responded with {status}" + (f": {refusal}" if refusal else "")
+        location = headers.get("Location", "") if status in REDIRECTS else ""
+        own = self._message.url
+        if (
+            status in KEEPS_METHOD
+            and self._has_moved(location)
+            and names_path(location, [own.path], own.query.decode())
+        ):
+            failure += ", and seems to lead to a login page"
+        elif (status == 401 or location) and not vote and not refusal:
+            with contextlib.suppress(Error, httpx.InvalidURL):
+                awaited = [one.identify(location) for one in ([self._message] if location else self.attempts)]
+                if await self._tx._bar_child(self.xid):
+                    self._tx._expect_vote(self, UNREPEATED.format(failure))
+                    self.awaited = awaited
+                    return None
+                failure += " after it had begun its work"
+        if is_success:
+            failure += ", but has not joined the transaction: enable joining in that service, and let proxies "
+            failure += "pass its Assent headers"
+        elif 400 <= status < 500 and not self._message.may_write() and not refusal:
+            failure += "; a query whose refusal you handle belongs in assent.outside()"
+        self._tx._fail(failure)
+        if is_success or vote == f"{self.xid}=heuristic":
+            return self._tx._record_escape(f"the work of another service may have been committed: {failure}")
+        return None
+
+
+def reports_work(headers: Headers) -> bool:
+    return TABLES_HEADER in headers or STEP_HEADER in headers
+
+
+def decode_body(decode: Callable[..., Any], response: Any, /, **options: Any) -> Any:
+    """Replaces `json()`.  The application may take its error for that of the request, and try another service."""
+    try:
+        return decode(response, **options)
+    except ValueError:
+        if (tx := get_transaction()) is not None and response.content and reports_work(response.headers):
+            tx._scope.warn_before_commit(CUT_BODY)
+        raise
+
+
+def check_unjoined(headers: Headers) -> None:
+    """These are of the response to a request without a transaction.  Its sender may ignore the status."""
+    if headers.get(REFUSAL_HEADER, "").startswith("this path requires a transaction"):  # also in Java
+        warn_once(
+            "a service has refused a request with 400, because it was sent outside a transaction, as from a hook or "
+            "assent.outside(), to a path that requires one: send it in the block"
+        )
+
+
+def list_open_calls() -> list[ServiceCall]:
+    children = () if (tx := get_transaction()) is None else tx._list_unvoted()
+    return [child for child in children if isinstance(child, ServiceCall)]
+
+
+def find_repeated_call(message: Message) -> ServiceCall | None:
+    return next((call for call in list_open_calls() if call.awaited and message.identify() in call.awaited), None)
+
+
+def parse_service(address: str | httpx.URL) -> httpx.URL:
+    url = httpx.URL(address)
+    if url.scheme not in ("http", "https") or not url.host or url.query or "*" in url.host:
+        raise ValueError(f"{str(address)!r} is not the URL of a service: give the client a base_url, or name services")
+    return url
+
+
+def is_within(url: httpx.URL, service: httpx.URL) -> bool:
+    is_same_origin = (url.scheme, url.host, url.port) == (service.scheme, service.host, service.port)
+    return is_same_origin and f"{url.path}/".startswith(f"{service.path.rstrip('/')}/")
+
+
+def is_alias(url: httpx.URL, service: httpx.URL) -> bool:
+    return url.port == service.port and {url.host, service.host} == {"localhost", "127.0.0.1"}
+
+
+class Services:
+    """Those whose requests a client makes part of the transaction."""
+
+    def __init__(self, client: object, addresses: Sequence[str | httpx.URL] | str, key: Key | None) -> None:
+        if "send" in vars(client):
+            raise ValueError("the client is intercepted already: name all services in one call")
+        self._key = read_keys(key)[0]
+        self._urls = [parse_service(address) for address in ([addresses] if isinstance(addresses, str) else addresses)]
+        if not self._urls:
+            raise ValueError("no service is named")
+        listed.update(find_address(url) for url in self._urls if url.path == "/")  # a gateway has other services too
+
+    async def continue_call(self, message: Message) -> ServiceCall | None:
+        """For each request that a client sends for one of the application's.  One for a token does not join."""
+        header = message.headers.get(TRANSACTION_HEADER, "")
+        for call in list_open_calls():
+            if not call.has_response and header.startswith(f"xid={call.xid},"):
+                if call.attempts[0].url == message.url or (signed := await self.begin_call(message)) is None:
+                    return call
+                call.replace(signed)  # the authentication has changed the URL
+                return signed
+        return await self.begin_call(message) if header or find_repeated_call(message) else None
+
+    async def begin_call(self, message: Message) -> ServiceCall | None:
+        """Add the headers of a request that joins."""
+        method, url, headers, _ = message
+        if headers.pop(TRANSACTION_HEADER, None):  # of an earlier attempt, or copied from an incoming request
+            headers.pop(IDENTITY_HEADER, None)
+            headers.pop(TABLES_HEADER, None)
+        scope = current.get() or background
+        is_cancel = isinstance(scope, Block) and scope.step is not None and scope.step.op == "cancel"
+        if is_cancel and message.may_write() and any(is_within(url, service) for service in self._urls):
+            warn_or_refuse(scope, UNDONE_TWICE, is_due=True)
+        if scope.tx is None and scope is not background and not isinstance(scope, Spawned):
+            if isinstance(scope, Block) and message.may_write():
+                scope.called_service = message.name_service()
+                scope.has_called_listed |= any(is_within(url, service) for service in self._urls)
+            if scope.tables is not None:
+                scope.tables.check_outside(message.name_service())
+            return None
+        may_write, repeated = message.may_write(), find_repeated_call(message)
+        if not any(is_within(url, service) for service in self._urls):
+            if repeated is not None and scope.tx is not None:
+                if may_write:
+                    raise scope.tx._fail(
+                        f"a {method} was redirected to {url.netloc.decode()}, at a URL that is not listed"
+                    )
+                scope.tx._accept_vote(repeated)
+            if may_write and scope.tx is not None and scope.step is None:
+                warn_or_refuse(scope, UNLISTED, is_due=True)
+            elif scope.tx is not None and any(is_alias(url, service) for service in self._urls):
+                warn_once(UNLISTED)
+            elif may_write and isinstance(scope, Block):  # of a step
+                scope.called_service = message.name_service()
+            return None
+        if (tx := scope.tx) is None:
+            name = message.name_service()
+            if may_write and find_watching_scope(SERVICES, lambda: name) is background:
+                background.record_write(name)
+            elif may_write and isinstance(scope, Spawned):
+                scope.check_request(name)
+            return None
+        if tx._unrepeatable and message.identify() in tx._unrepeatable:
+            raise tx._fail(f"a {method} has done its work before its response failed: repeat the entire transaction")
+        call = ServiceCall(tx, message, repeated)
+        if repeated is not None:
+            repeated.replace(call)
+        with call:
+            await tx._ensure_begun()
+        invitation = Invitation(call.xid, tx.xid, tx._incarnation, tx._get_remaining_ms() or TIMEOUT_MS)
+        headers[TRANSACTION_HEADER] = format_invitation(invitation, self._key, method, url.raw_path.decode())
+        headers.update(tx._tables.format_header())
+        if tx._cluster:
+            headers[IDENTITY_HEADER] = tx._cluster
+        return call

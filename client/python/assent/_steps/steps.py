@@ -1,0 +1,701 @@
+"""Saga and TCC steps that are declared with a decorator (docs/reference/steps.md).
+
+call:      store the arguments --- register --- begin, guard --- function --- flush --- send the result --- commit
+callback:  verify the signature --- begin, guard --- load the arguments --- function --- commit --- respond
+"""
+
+import contextlib
+import contextvars
+import dataclasses
+import functools
+import hashlib
+import hmac
+import itertools
+import json
+import os
+import re
+import urllib.parse
+import weakref
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Mapping, Sequence
+from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
+
+from .._base.blocking import BlockingContext, call_application
+from .._base.call import Call, Request, parse_call, read_headers, verify_signature
+from .._base.handler_scope import get_handler_scope
+from .._base.scope import (
+    LEVELS,
+    Block,
+    Spawned,
+    StepScope,
+    Strict,
+    current,
+    enter_scope,
+    get_transaction,
+    log,
+    report_doubt,
+    warn_once,
+)
+from .._base.single_use import make_context
+from .._databases.database import GUARD_TABLE, check_table_name
+from .._databases.enclosing import check_inner_block
+from .._databases.local import Local, enlisted, is_connector, open_local
+from .._databases.overwrites import Overwrites, RepeatableOverwrites, StaleRows
+from .._databases.rows import Rows, create_identity, lock_confirms, read_identity
+from .._databases.savepoints import check_losses, record_call
+from .._diagnostics.call_notes import HAS_HOOKS, compare_effects
+from .._diagnostics.missed_rows import MissedRows
+from .._diagnostics.replaced_values import ReplacedValues
+from .._diagnostics.step_audit import (
+    Work,
+    check_missed_rows,
+    check_missing_row,
+    committed_branches,
+    compare_callback,
+    note_commit,
+    record_tables,
+    report_no_write,
+    watch_arguments,
+)
+from .._diagnostics.unseen_writes import list_views
+from .._errors import Error, Refused, add_note
+from .._participants.guarded_block import REFUSALS, GuardedBlock, run_alone, run_transaction
+from .._services.propagation import Key, read_keys
+from .._transactions.lock_waits import HELD_FOR_STEP, watch_step
+from .._transactions.transaction import BaseTransaction
+from . import values as _values
+from .databases import (
+    DjangoAlias,
+    check_database,
+    is_missing_table,
+    list_suspended,
+    name_database,
+    open_handle,
+    restore_locale,
+    restore_rounding,
+    store_locale,
+    store_rounding,
+)
+from .declaration import MARK, RESULT, Declaration, Function, check_name
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+PATH = re.compile(r"/assent/steps/([^/]*)$")
+DONE = b'{"step":"done"}'
+LATE = "after the deadline; a step cannot change a row that its transaction has locked in a branch or an enclosing step"
+OTHER_KIND = (
+    "the step {} has changed between a saga's and a TCC's since an unfinished call, whose callback may now undo other "
+    "work: check that transaction's rows, and give such a step a new name"
+)
+OTHER_SCHEMA = (
+    "a callback of the step {} begins in another schema than the step did, and may change another tenant's rows: list "
+    "the variable that chooses the schema as context"
+)
+ENDED_EARLY = (
+    "the step {} commits after a rollback or deadlock has undone its earlier work, or a statement has committed that: "
+    "let errors pass, and run DDL before the step"
+)
+HAS_WRITTEN = "hasWritten"  # beside a step's result
+REPLACED = "replaced"  # the same
+RECORDS_ONLY = "recordsOnly"  # in the payload: the result has nothing else, and may be absent
+RESULT_BYTES_MAX = 60_000  # that leave space for those
+STALE_ATTEMPTS = 3
+BODY_BYTES_MAX = 8 << 20
+UNREGISTERED = Call(xid="", branch="", op="try")
+
+
+class Decorator(Protocol):
+    def __call__(self, function: Callable[Concatenate[Any, P], T], /) -> Callable[P, T]: ...
+
+
+def derive_key(key: bytes, name: str, branch: str) -> str:
+    return hmac.new(key, f"assent-step\n{name}\n{branch}".encode(errors="replace"), hashlib.sha256).hexdigest()
+
+
+def describe_failure(error: BaseException) -> str:
+    """The text of another exception may contain business data."""
+    return str(error) if isinstance(error, Error) else type(error).__name__
+
+
+def get_step_id() -> str:
+    """Return a text that is the same in a call of a step and in its callbacks, and differs between calls.
+
+    Use it as the idempotency key of an effect outside the database.
+    """
+    if (scope := current.get()) is None or scope.step is None:
+        raise ValueError("get_step_id() needs a running step or callback")
+    return scope.step.branch
+
+
+def make_plain(call: Call) -> Call:
+    """The name of a step's branch is random, so its guard row needs neither a scope nor a token."""
+    return dataclasses.replace(call, incarnation="", token=0)
+
+
+class MissingIdentity(Exception):
+    """No step has run in the database yet."""
+
+
+class Execution:
+    """One call of a step."""
+
+    def __init__(self, steps: "Steps", declaration: Declaration, arguments: Mapping[str, Any]) -> None:
+        declaration.check_reassignments()
+        declaration.check_inputs()
+        declaration.check_context(steps._context)
+        self.declaration = declaration
+        self.call: Call | None = None  # once it is registered
+        self._steps = steps
+        self._payload: dict[str, Any] = {
+            "arguments": declaration.store_arguments(arguments),
+            "confirms": "confirm" in declaration.callbacks,
+            "context": steps._store_context(declaration),
+            **store_locale(declaration.database),
+            **store_rounding(),
+            **_values.store_names(list(arguments.values())),
+        }
+        self._arguments = arguments
+        self.kept: dict[str, Any] | None = None  # the result, in an object, because null would mean none
+
+    def check_outcome(self, result: object) -> None:
+        """Call it when the step's function has returned."""
+        self.declaration.check_outcome(self.declaration.function, result)
+        if change := self.explain_change():
+            raise Error("INVALID", change)
+
+    def explain_change(self) -> str:
+        return self.declaration.explain_change(self._arguments, self._payload["arguments"])
+
+    def describe(self, branch: str) -> dict[str, Any]:
+        """The fields of its registration."""
+        declaration, (base, keys) = self.declaration, self._steps._read_settings()
+        url = f"{base}/assent/steps/{declaration.name}"
+        return {
+            "step": declaration.name,
+            "cancel_url": url,
+            "confirm_url": url if "confirm" in declaration.callbacks else None,
+            "payload": self._payload,
+            "keep_result": declaration.keeps_result or self._payload.get(RECORDS_ONLY),
+            "signing_key": derive_key(keys[0], declaration.name, branch),
+            "timeout_ms": declaration.timeout_ms,
+        }
+
+    async def finish(self, op: str, deadline: float | None = None) -> None:
+        """Run a callback without waiting for the cluster's call, which is then a repetition."""
+        assert self.call is not None
+        if op in self.declaration.callbacks:
+            body = json.dumps({"payload": self._payload, "resultKind": "JSON", "result": self.kept}).encode()
+            await self._steps._run_callback(
+                self.declaration, dataclasses.replace(self.call, op=op, body=body), deadline
+            )
+
+
+class AsyncStep:
+    """A coroutine function that notices its call, so the transaction cannot commit if nothing awaits the result."""
+
+    def __init__(self, name: str, function: Callable[..., Awaitable[Any]]) -> None:
+        self._name, self._function = name, function
+        # With these, `inspect.iscoroutinefunction()` accepts the object.
+        self.__code__, self.__defaults__, self.__kwdefaults__ = function.__code__, None, None
+
+    def __call__(self, *args: Any, **options: Any) -> Any:
+        if (tx := get_transaction()) is None:
+            return self._function(*args, **options)
+
+        async def run_expected() -> Any:
+            if get_transaction() is tx:  # the step now reports for itself
+                tx._accept_vote(token)
+            return await self._function(*args, **options)
+
+        tx._expect_vote(token := object(), f"the step {self._name} was called, but not awaited in its transaction")
+        return run_expected()
+
+
+all_steps: "weakref.WeakSet[Steps]" = weakref.WeakSet()
+
+
+class Steps:
+    """The steps of one service.  Pass the object to `JoinMiddleware`, which serves their callbacks."""
+
+    def __init__(
+        self,
+        database: object,
+        *,
+        url: str | None = None,
+        key: Key | None = None,
+        context: Sequence[contextvars.ContextVar[Any]] = (),
+        table: str = GUARD_TABLE,
+    ) -> None:
+        """database  a SQLAlchemy engine or sessionmaker, or a function that opens a session or a driver's connection
+        url       at which the nodes reach any instance of this service; by default ASSENT_SERVICE_URL
+        key       the secret that the services share; by default ASSENT_PROPAGATION_KEY
+        context   variables, such as the tenant, that have the same values in a step's callbacks
+        """
+        self._database, self._url, self._key = database, url, key
+        self._context = {variable.name: variable for variable in context}
+        if len(self._context) < len(context):
+            raise ValueError("two variables of the context have the same name")
+        self._table = check_table_name(table)
+        self._declarations: dict[str, Declaration] = {}  # by their present and former names
+        self._settings: tuple[str, list[bytes]] | None = None
+        self._is_serving = False
+        self._strict: Strict = False  # of the middleware, which applies to callbacks
+        all_steps.add(self)
+
+    def saga_step(
+        self,
+        *,
+        compensate: Callable[..., Any],
+        name: str | None = None,
+        former_names: Sequence[str] = (),
+        always_compensate: bool = False,
+        require_transaction: bool = True,
+        timeout_ms: int | None = None,
+        database: object = None,
+    ) -> Decorator:
+        """Make a function commit its work at once, and call `compensate` if the transaction rolls back.
+
+        The first parameter of both functions gets a session or connection, which the caller does not pass.
+        `compensate` takes any of the step's arguments by their names, and its result as `result`.  A step with an
+        effect elsewhere, such as a payment, needs `always_compensate`; `compensate` then also takes `committed`.
+        """
+        options = name, former_names, always_compensate, require_transaction, timeout_ms, database
+        return lambda function: self._declare(function, {"cancel": compensate}, *options)
+
+    def tcc_step(
+        self,
+        *,
+        confirm: Callable[..., Any],
+        cancel: Callable[..., Any],
+        name: str | None = None,
+        former_names: Sequence[str] = (),
+        always_compensate: bool = False,
+        require_transaction: bool = True,
+        timeout_ms: int | None = None,
+        database: object = None,
+    ) -> Decorator:
+        """As `saga_step()`, but `confirm` is called if the transaction commits."""
+        options = name, former_names, always_compensate, require_transaction, timeout_ms, database
+        return lambda function: self._declare(function, {"confirm": confirm, "cancel": cancel}, *options)
+
+    def _declare(
+        self,
+        original: Callable[..., Any],
+        callbacks: Mapping[str, Callable[..., Any]],
+        name: str | None,
+        former_names: Sequence[str],
+        always_compensate: bool,
+        require_transaction: bool,
+        timeout_ms: int | None,
+        database: object,
+    ) -> Callable[..., Any]:
+        database = self._database if database is None else database
+        takes_handle = not isinstance(database, DjangoAlias)
+        function = Function(original, takes_handle)
+        check_database(database, function.name, function.is_async)
+        if isinstance(former_names, str):
+            raise TypeError("former_names must be a list")
+        names = [
+            check_name(one) for one in (getattr(original, "__name__", None) if name is None else name, *former_names)
+        ]
+        if self._is_serving:
+            raise RuntimeError(
+                f"the step {names[0]} is declared after the service has started, so a new instance could not "
+                "compensate it: import its module at the start"
+            )
+        for taken in self._declarations.keys() & names:
+            other = self._declarations[taken].function.name
+            raise ValueError(f"the steps {other} and {function.name} both have the name {taken}: pass name=")
+        declaration = Declaration(
+            names[0],
+            function,
+            {op: Function(callback, takes_handle) for op, callback in callbacks.items()},
+            database,
+            always_compensates=always_compensate,
+            requires_transaction=require_transaction,
+            timeout_ms=timeout_ms,
+        )
+        self._declarations |= dict.fromkeys(names, declaration)
+
+        def call(*args: Any, **options: Any) -> Any:
+            with BlockingContext(self._run_step(declaration, args, options)) as work:
+                work.result = original(*work.handles, *args, **options)
+            return work.result
+
+        async def call_async(*args: Any, **options: Any) -> Any:
+            async with self._run_step(declaration, args, options) as work:
+                work.result = await original(*work.handles, *args, **options)
+            return work.result
+
+        step = functools.update_wrapper(
+            AsyncStep(declaration.name, call_async) if function.is_async else call, original
+        )
+        vars(step).update({MARK: declaration, "__signature__": function.signature})
+        return step
+
+    def _read_settings(self) -> tuple[str, list[bytes]]:
+        """Not in the constructor, so that tests can import the steps without the settings."""
+        if self._settings is None:
+            url = self._url or os.environ.get("ASSENT_SERVICE_URL", "")
+            parts = urllib.parse.urlsplit(url)
+            is_plain = re.fullmatch(r"[!-~]+", url) and not re.search(r"[?#@]", url)
+            if not is_plain or parts.scheme not in ("http", "https") or parts.hostname in (None, "0.0.0.0", "::"):
+                raise ValueError(
+                    "set ASSENT_SERVICE_URL to the URL at which the nodes reach any instance of this service, "
+                    "such as https://stock:8443"
+                )
+            self._settings = url.rstrip("/"), read_keys(self._key)
+        return self._settings
+
+    def _start_serving(self, key: Key | None, strict: Strict) -> Key | None:
+        """Check what can be checked before a call.  Return the key that the middleware must use."""
+        if self._key is None:
+            self._key = key
+        self._read_settings()
+        for declaration in self._declarations.values():
+            declaration.check_types()
+        self._is_serving, self._strict = True, strict
+        return self._key if key is None else key
+
+    def _store_context(self, declaration: Declaration) -> dict[str, Any]:
+        stored = {}
+        for name, variable in self._context.items():
+            with contextlib.suppress(LookupError):
+                stored[name] = declaration.store_value(f"the context variable {name}", variable.get(), [Any])
+        return stored
+
+    @contextlib.contextmanager
+    def _restore_context(self, stored: Mapping[str, Any]) -> Iterator[None]:
+        with contextlib.ExitStack() as stack:
+            for name, value in stored.items():
+                if name not in self._context:
+                    raise Error("INVALID", f"the step stored the context variable {name}, which is no longer listed")
+                stack.callback(self._context[name].reset, self._context[name].set(value))
+            yield
+
+    @contextlib.asynccontextmanager
+    async def _guard(
+        self,
+        declaration: Declaration,
+        handle: object,
+        call: Call,
+        deadline: float | None = None,
+        register: Callable[[Local], Awaitable[Call]] | None = None,
+        before_commit: Callable[[], Awaitable[object]] | None = None,
+        overwrites: Overwrites | None = None,
+    ) -> AsyncIterator[Work]:
+        """The table of guard rows and the database's identity are created when they are first missed."""
+        for may_create in True, False:
+            work = await open_work(declaration, handle, deadline)
+            block = GuardedBlock(work.local, self._table, make_plain(call), before_commit=before_commit)
+            block.report_no_write = functools.partial(report_no_write, declaration, work)
+            work.local.written_tables, work.local.missed = {}, MissedRows(counts_all=True)
+            if overwrites is not None:
+                work.local.watch_overwrites(overwrites)
+            block.expects_change = declaration.expects_change()
+            block.keeps_empty_work = declaration.always_compensates
+            block.register = register and functools.partial(register, work.local)
+            try:
+                async with block.run(None, True, None) as work.verdict:
+                    may_create, work.token = False, block.stored_token
+                    yield work
+                return
+            except Exception as error:
+                if block.is_committed and register is None and declaration.runs_callback(work.verdict):
+                    await self._flag_failed_hook(handle, call)
+                has_table = not is_missing_table(error)
+                if not may_create or (has_table and not isinstance(error, MissingIdentity)):
+                    raise
+            async with run_alone(handle) as database:
+                if not has_table:
+                    await database.create_guard_table(self._table)
+                await create_identity(database, self._table)
+
+    def _watch_values(self, call: Call) -> ReplacedValues:
+        """Without settings, it is a test that sends nothing."""
+        key = self._settings[1][0] if self._settings else b""
+        return ReplacedValues(functools.partial(derive_key, key, call.branch))
+
+    async def _flag_failed_hook(self, handle: object, call: Call) -> None:
+        """A repetition would find the callback done, and would not run its hooks."""
+        log.error(
+            "a hook of branch %r of %r has failed after the commit, so the branch is unfinished", call.branch, call.xid
+        )
+        async with run_alone(handle) as database:
+            await Rows(database, self._table, make_plain(call)).mark_unfinished()
+
+    @make_context
+    async def _run_step(
+        self, declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]
+    ) -> AsyncIterator[Work]:
+        """A context for the step's function."""
+        scope = current.get()
+        if scope is None or (tx := scope.tx) is None:
+            async with self._run_alone(declaration, args, options) as work:
+                yield work
+            return
+
+        async def register(local: Local) -> Call:
+            if (identity := await read_identity(local.database, self._table)) is None:
+                raise MissingIdentity
+            if local.has_framework:
+                local.watch_overwrites(overwrites := Overwrites(await list_views(local), checks_sql=True))
+                overwrites.loaded_earlier = tx._loaded
+                if step_scope.is_pedantic and not declaration.keeps_result:  # or another instance would accept more
+                    execution._payload[RECORDS_ONLY] = True
+            execution._payload["identity"] = identity
+            execution._payload |= await local.read_schemas()
+            step_scope.step = await tx._register_step(execution)
+            step_scope.step_databases = (*scope.step_databases, local.database)
+            local.replaced = self._watch_values(step_scope.step)
+            return make_plain(step_scope.step)
+
+        async def keep_result() -> None:
+            if change := execution.explain_change():  # by the flush, whose generated values a callback may not need
+                report_doubt(change)
+            if declaration.expects_change():
+                check_missed_rows(declaration, "function", work.local)
+            await record_tables(declaration, step_scope, work.local, self._table)
+            if work.local.replaced and not work.local.has_hidden_write:
+                records.update(work.local.replaced.list_records())
+            if declaration.keeps_result:
+                execution.kept = {"value": declaration.store_result(work.result), **_values.store_names(work.result)}
+                if execution.kept["value"] and work.local.has_written and work.local.written_tables:
+                    execution.kept[HAS_WRITTEN] = True
+                if records and len(json.dumps(execution.kept)) < RESULT_BYTES_MAX:
+                    execution.kept[REPLACED] = records
+            elif records and RECORDS_ONLY in execution._payload:
+                execution.kept = {REPLACED: records}
+            await watches.aclose()  # after the flush
+            await tx._finish_step(execution)
+            step_scope.runs_hooks = True
+
+        token, records, step_scope = object(), dict[str, str](), StepScope(scope, UNREGISTERED)
+        tx._expect_vote(token, f"the step {declaration.name} is still running")
+        try:
+            await record_call(scope, "step", f"the step {declaration.name}")
+            with step_scope.doubts.collect():
+                execution = Execution(self, declaration, bind_arguments(declaration, args, options))
+            await tx._start_step(execution)
+            async with open_handle(declaration.database) as handle, contextlib.AsyncExitStack() as watches:
+                execution._payload["database"] = name_database(declaration.database, handle)
+                with enter_scope(step_scope):
+                    async with self._guard(
+                        declaration, handle, UNREGISTERED, tx._deadline, register, keep_result
+                    ) as work:
+                        if work.verdict == "RUN":
+                            work.local.parent = step_scope.step
+                            outer = [*tx._list_databases(), *scope.step_databases]
+                            outer += list_suspended(declaration.database, handle)
+                            await watch_step(watches, tx._scope, work.local, outer)
+                            with watch_arguments(declaration, execution._arguments):
+                                yield work
+                            execution.check_outcome(work.result)
+                            work.function = declaration.function
+            if work.verdict != "RUN":
+                raise Error("TXN_DECIDED", f"the step {declaration.name} was cancelled before it could run")
+            note_commit((step_scope.step or UNREGISTERED).branch, records)
+            for database in scope.step_databases:
+                if (enclosing := enlisted.get(id(database.connection))) is not None:
+                    for table, is_changed in (work.local.written_tables or {}).items():
+                        enclosing.inner_tables[table] = is_changed or enclosing.inner_tables.get(table, False)
+        except BaseException as error:
+            failure = f"the step {declaration.name} has failed with {describe_failure(error)}"
+            if tx._scope.failure == HELD_FOR_STEP and not isinstance(error, Error):
+                add_note(error, HELD_FOR_STEP)
+            elif tx._get_remaining_ms() == 1 and isinstance(error, Exception):
+                failure += f" {LATE}"
+                add_note(error, f"the step {declaration.name} has failed {LATE}")
+            tx._fail(failure)
+            raise
+        finally:
+            step_scope.doubts.log()
+            tx._accept_vote(token)
+
+    @contextlib.asynccontextmanager
+    async def _run_alone(
+        self, declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]
+    ) -> AsyncIterator[Work]:
+        scope = current.get()
+        origin = scope.get_origin() if isinstance(scope, Spawned) else None
+        if origin is not None and origin.is_open and origin.tx is not None:
+            raise origin.tx._fail(
+                f"the step {declaration.name} runs in a thread that has lost its transaction: "
+                "start the thread with asyncio.to_thread() or contextvars.copy_context()"
+            )
+        if declaration.requires_transaction:
+            raise Error(
+                "INVALID",
+                f"the step {declaration.name} needs a transaction: call it in client.transaction(), or in a request "
+                "that an intercepted client has sent in one",
+            )
+        step_scope = StepScope(scope, Call(xid="", branch=BaseTransaction._draw_step_branch(), op="try"))
+        with step_scope.doubts.collect():
+            execution = Execution(self, declaration, bind_arguments(declaration, args, options))
+        record_commit = check_inner_block(name := f"the database of the step {declaration.name}")
+        with enter_scope(step_scope):
+            async with open_handle(declaration.database) as handle, contextlib.AsyncExitStack() as stack:
+                work = await open_work(declaration, handle)
+                await stack.enter_async_context(run_transaction(local := work.local))
+                await local.mark_start()
+                with (block := Block(None, is_strict=True, is_joined=False)):
+                    yield work
+                    execution.check_outcome(work.result)
+                    if "confirm" in declaration.callbacks:  # nothing else would call it
+                        await local.write_changes()
+                        result = {RESULT: declaration.store_result(work.result)} if declaration.keeps_result else {}
+                        await invoke(declaration, "confirm", work, execution._payload["arguments"] | result)
+                    await local.flush()
+                    await block.check_servers()
+                if block.failure:
+                    raise Error("CONFLICT", block.failure)
+                check_losses(block)
+                block.check_doubts()
+                if not await local.verify_open():
+                    warn_once(ENDED_EARLY.format(declaration.name))
+        record_commit()
+        if (handler := get_handler_scope()) is not None and handler.is_repeated:  # this step has no guard row
+            warn_once(handler.REPEATED.format(name))
+
+    async def _run_callback(self, declaration: Declaration, call: Call, deadline: float | None = None) -> None:
+        for _ in range(STALE_ATTEMPTS - 1):
+            with contextlib.suppress(StaleRows):
+                return await self._attempt_callback(declaration, call, deadline)
+        await self._attempt_callback(declaration, call, deadline)
+
+    async def _attempt_callback(self, declaration: Declaration, call: Call, deadline: float | None) -> None:
+        if call.op not in declaration.callbacks:
+            raise Error("INVALID", f"the step {declaration.name} has no {call.op}")
+        try:
+            body = json.loads(call.body)
+            payload, kept = (body["payload"], body["result"]) if "resultKind" in body else (body, None)
+            stored, context = dict(payload["arguments"]), dict(payload.get("context", {}))
+            stored |= {RESULT: kept["value"]} if kept is not None and RECORDS_ONLY not in payload else {}
+            names = {*payload.get(_values.NAMES, ()), *(kept or {}).get(_values.NAMES, ())}
+        except (ValueError, LookupError, TypeError) as error:
+            raise Error("INVALID", f"the payload is not that of a call of the step {declaration.name}") from error
+        locale = restore_locale(declaration.database, payload)
+        scope, overwrites = StepScope(None, call), RepeatableOverwrites(call.xid, call.branch)
+        scope.refuses_all, scope.is_pedantic = self._strict in LEVELS, self._strict == "pedantic"
+        if payload.get("confirms") is ("confirm" not in declaration.callbacks):
+            scope.doubts.add(OTHER_KIND.format(declaration.name))
+
+        async def check_work() -> None:
+            await overwrites.check()
+            if work.verdict == "RUN":
+                records = (kept or {}).get(REPLACED) or committed_branches.get(call.branch, {})
+                compare_callback(declaration, call.op, work, records)
+
+        with self._restore_context(context), locale, restore_rounding(payload), enter_scope(scope):
+            async with (
+                open_handle(declaration.database, payload) as handle,
+                self._guard(declaration, handle, call, deadline, None, check_work, overwrites) as work,
+            ):
+                theirs = {name: payload[name] for name in ("schema", "translatedSchemas") if name in payload}
+                lost = dict(theirs.items() - (await work.local.read_schemas()).items()) if theirs else {}
+                if work.verdict == "EMPTY" or (work.verdict == "RUN" and "translatedSchemas" in lost):
+                    await self._check_database(payload, name_database(declaration.database, handle), work.local)
+                if work.verdict == "RUN" and body.get("resultKind", "JSON") != "JSON" and RECORDS_ONLY not in payload:
+                    raise Error("BUSY", "the step has committed, but this call does not have its result yet")
+                if work.verdict == "RUN" and call.op == "confirm":
+                    await lock_confirms(work.local.database, self._table, call.xid)
+                if lost:
+                    report_doubt(OTHER_SCHEMA.format(declaration.name))
+                if declaration.runs_callback(work.verdict):
+                    work.local.replaced = self._watch_values(call)
+                    await overwrites.lock_rows(work.local)
+                    await invoke(declaration, call.op, work, stored, names)
+                    work.function = declaration.callbacks[call.op]
+                    if work.verdict == "RUN" and call.op == "cancel":
+                        undone = HAS_HOOKS * work.local.has_hooks()
+                        compare_effects(f"the step {declaration.name}", work.token & HAS_HOOKS, undone)
+                        work.undone_result = kept["value"] if kept and kept.get(HAS_WRITTEN) else None
+        if work.verdict == "EMPTY":
+            check_missing_row(declaration, call)
+        if work.verdict in REFUSALS:
+            raise Refused(f"{work.verdict}: {REFUSALS[work.verdict]}")
+
+    async def _check_database(self, payload: Mapping[str, Any], name: str | None, local: Local) -> None:
+        """Without its guard row, a step has either not committed, or has done so elsewhere.  Schemas may share one."""
+        theirs, identity = payload.get("database"), payload.get("identity")
+        if theirs and theirs != name:  # a copy of a database has the same identity
+            problem = f"the database {theirs}, but this callback uses {name}"
+        elif identity and identity != await read_identity(local.database, self._table):
+            problem = f"another database than this callback, with the identity {identity}"
+        else:
+            return
+        remedy = "check the service's URL, that the tenant is listed as context, and that assent's tables were kept"
+        raise Error("FOREIGN", f"the step ran in {problem}: {remedy}")
+
+    def _count_common_segments(self, path: str) -> int:
+        """At the ends of `path` and of its URL, since a proxy may change their beginnings."""
+        url = urllib.parse.urlsplit(self._url or os.environ.get("ASSENT_SERVICE_URL", ""))
+        pairs = zip(urllib.parse.unquote(url.path).rstrip("/").split("/")[::-1], path.split("/")[::-1], strict=False)
+        return len(list(itertools.takewhile(lambda pair: pair[0] == pair[1] != "", pairs)))
+
+    def _is_for_mounted(self, prefix: str, name: str) -> bool:
+        """Whether the path of a callback, which begins with `prefix`, fits another application of this process."""
+        own = self._count_common_segments(prefix)
+        others = [one for one in list(all_steps) if name in one._declarations] if prefix else ()
+        return any(one._count_common_segments(prefix) > own for one in others)
+
+    def _is_async(self, name: str) -> bool:
+        return name not in self._declarations or self._declarations[name].function.is_async
+
+    def _verify(self, name: str, request: Request) -> Call:
+        url, keys = self._read_settings()
+        derived = [derive_key(key, name, read_headers(request).get("branch", "")).encode() for key in keys]
+        prefix = urllib.parse.unquote(urllib.parse.urlsplit(url).path)
+        # Whatever a proxy has done to the path, the node has signed the registered one.
+        for candidate in request, dataclasses.replace(request, target=f"/assent/steps/{name}", prefix=prefix):
+            with contextlib.suppress(Refused):
+                verify_signature(candidate, derived)
+                break
+        else:
+            raise Refused(
+                "Assent-Signature is missing, expired, or not that of this step and ASSENT_PROPAGATION_KEY", 401
+            )
+        return parse_call(request)
+
+    async def _respond(self, name: str, request: Request) -> tuple[int, bytes]:
+        """Serve a callback.  Call it without an event loop unless `_is_async(name)`."""
+        try:
+            call = self._verify(name, request)
+        except Refused as refusal:
+            return refusal.status, str(refusal).encode()
+        try:
+            if name not in self._declarations:
+                raise Error(
+                    "NOT_FOUND", f"this service has no step {name}: import its module, or list it in former_names"
+                )
+            await self._run_callback(self._declarations[name], call)
+        except Exception as error:
+            message = f"the {call.op} of the step {name} has failed with {describe_failure(error)}"
+            log.error("%r, for %r", message, call.xid, exc_info=None if isinstance(error, Error) else error)
+            return 500, message.encode()
+        return 200, DONE
+
+
+async def open_work(declaration: Declaration, handle: object, deadline: float | None = None) -> Work:
+    local = await open_local(handle, deadline)
+    given = local.database.connection if is_connector(handle) else handle
+    return Work(local, "RUN", () if isinstance(declaration.database, DjangoAlias) else (given,))
+
+
+def bind_arguments(declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]) -> dict[str, Any]:
+    try:
+        bound = declaration.function.signature.bind(*args, **options)
+    except TypeError as error:
+        raise TypeError(f"{declaration.function.name}{declaration.function.signature}: {error}") from None
+    bound.apply_defaults()
+    return bound.arguments
+
+
+async def invoke(
+    declaration: Declaration, op: str, work: Work, stored: Mapping[str, Any], names: Collection[str] = ()
+) -> None:
+    callback = declaration.callbacks[op]
+    call = functools.partial(
+        callback.call, *work.handles, **declaration.load_arguments(op, stored, work.verdict == "RUN", names)
+    )
+    declaration.check_outcome(callback, await call() if callback.is_async else call_application(call))

@@ -1,0 +1,392 @@
+"""Converts the arguments and results of steps to JSON, and back to their declared types."""
+
+import collections.abc
+import contextlib
+import dataclasses
+import datetime
+import enum
+import json
+import types
+import typing
+import uuid
+import zoneinfo
+from decimal import Decimal
+from typing import Any
+
+from .._base.scope import report_doubt
+
+PLAIN = (type(None), bool, int, float, str)
+TIMES = (datetime.datetime, datetime.date, datetime.time)
+LISTS: dict[object, type] = {
+    list: list,
+    set: set,
+    frozenset: frozenset,
+    collections.abc.Sequence: list,
+    collections.abc.MutableSequence: list,
+    collections.abc.Collection: list,
+    collections.abc.Iterable: list,
+    collections.abc.Set: set,
+}
+MAPPINGS = (dict, collections.abc.Mapping, collections.abc.MutableMapping)
+PLAIN_LOOKUPS = (dict.__getitem__, types.MappingProxyType.__getitem__, collections.UserDict.__getitem__)
+EQUALITIES: tuple[object, ...] = (str.__eq__, list.__eq__, tuple.__eq__)
+# It takes the place of the zone in the second of two equal local times, when the clocks go back.
+FOLD = "fold"
+# The members of a pydantic model that has unset fields.  Their values are stored too, because a default may vary.
+MODEL, UNSET = "assent.model", "assent.unset"
+NAMES = "names"
+BOOLEANS = {"False": False, "True": True}
+
+
+class Mismatch(ValueError):
+    """Its message names types, and never a value."""
+
+
+def describe_type(kind: object) -> str:
+    return kind.__name__ if isinstance(kind, type) else str(kind)
+
+
+def list_fields(value: Any) -> dict[str, Any]:
+    return {field.name: getattr(value, field.name) for field in dataclasses.fields(value) if field.init}
+
+
+def list_attributes(value: Any) -> dict[str, Any]:
+    """Those of an instance, except cached properties and Python's own."""
+    return {
+        name: member
+        for name, member in getattr(value, "__dict__", {}).items()
+        if not name.startswith("__") and not hasattr(getattr(type(value), name, None), "__get__")
+    }
+
+
+def check_attributes(given: Any, loaded: Any, fields: list[str]) -> None:
+    """A change is no error, because a callback may not need the attribute."""
+    ours, theirs = list_attributes(given), list_attributes(loaded)
+    for name in ours.keys() - fields:
+        with contextlib.suppress(Exception):  # the type may have no usable equality
+            if name in theirs and ours[name] == theirs[name]:
+                continue
+        report_doubt(f"{type(given).__name__}.{name} is not a field, so a step's callback does not get its value")
+
+
+def name_zone(value: object) -> str | None:
+    """An offset alone would change the arithmetic across a change of the clocks."""
+    if isinstance(value, datetime.datetime) and value.tzinfo is None and value.fold:
+        return FOLD
+    zone = value.tzinfo if isinstance(value, datetime.datetime) else None
+    return zone.key if isinstance(zone, zoneinfo.ZoneInfo) and zone.key != "UTC" else None
+
+
+def loses_rules(zone: datetime.tzinfo | None) -> bool:
+    with contextlib.suppress(Exception):  # it needs a time
+        return zone is not None and not isinstance(zone, zoneinfo.ZoneInfo) and zone.utcoffset(None) is None
+    return True
+
+
+def is_model(value: object) -> bool:
+    return hasattr(value, "model_fields_set") and not isinstance(value, type)
+
+
+def walk_parts(value: Any, path: str | None = "") -> collections.abc.Iterator[tuple[str | None, Any]]:
+    """A value and all within it, each with its path.  Plain values are left out, and keys have no path."""
+    if type(value) in PLAIN:
+        return
+    yield path, value
+    members: collections.abc.Iterable[tuple[object, object]] = ()
+    if is_model(value):
+        members = vars(value).items()
+    elif isinstance(value, collections.abc.Mapping):
+        members = value.items()
+    elif isinstance(value, list | tuple):
+        members = enumerate(value)
+    elif dataclasses.is_dataclass(value) and not isinstance(value, type):
+        members = list_fields(value).items()
+    for key, member in members:
+        yield from walk_parts(member, None if path is None else f"{path}/{key}")
+    for key in value if isinstance(value, collections.abc.Mapping | set | frozenset) else ():
+        yield from walk_parts(key, None)
+
+
+def find_models(value: Any) -> collections.abc.Iterator[tuple[str, Any]]:
+    return ((path, part) for path, part in walk_parts(value) if path is not None and is_model(part))
+
+
+def walk_numbers(value: Any) -> collections.abc.Iterator[tuple[type, str, str]]:
+    """The numbers that stand for names in its JSON, as in enums and named tuples: the type, a key and the name."""
+    for _, part in walk_parts(value):
+        names: collections.abc.Iterable[tuple[object, Any]] = ()
+        if isinstance(part, enum.Enum):
+            names = ((one.value, one.name) for one in (part if isinstance(part, enum.Flag) else (part,)))
+        elif isinstance(part, tuple):
+            names = enumerate(getattr(part, "_fields", ()))
+        yield from ((type(part), f"{type(part).__name__}.{key}", name) for key, name in names if type(key) is int)
+
+
+def store_names(value: Any) -> dict[str, list[str]]:
+    """The member of a step's payload or result that `check_names()` needs.  Two types may have the same name."""
+    names = sorted({f"{key} {name}" for _, key, name in walk_numbers(value)})
+    return {NAMES: names} if names else {}
+
+
+def check_names(loaded: Any, names: collections.abc.Collection[str]) -> None:
+    """Another release may have reordered the members of a type.  To rename one changes nothing."""
+    for kind, key, name in walk_numbers(loaded) if names else ():
+        for old_key, _, old in (one.partition(" ") for one in names) if f"{key} {name}" not in names else ():
+            if old_key == key and getattr(kind, old, own := getattr(kind, name)) is not own:
+                raise Mismatch(f"{kind.__name__} has {name} in the place of {old}: restore the order of its members")
+
+
+def find_changed_field(stored: Any, restored: Any, name: str = "") -> str:
+    """Both are JSON.  Another release may have added fields or changed their types, which is no change."""
+    pairs: collections.abc.Iterable[tuple[Any, Any, str]] = ()
+    if isinstance(stored, dict) and isinstance(restored, dict):
+        pairs = ((stored[key], restored[key], key) for key in stored.keys() & restored.keys() - {UNSET})
+    elif isinstance(stored, list) and isinstance(restored, list):
+        pairs = ((one, other, name) for one, other in zip(stored, restored, strict=False) if isinstance(one, dict))
+    elif type(stored) is type(restored) and stored != restored:
+        return name
+    return next(filter(None, (find_changed_field(*pair) for pair in pairs)), "")
+
+
+def is_reordered(stored: Any, restored: Any) -> bool:
+    """Both are JSON."""
+    if isinstance(stored, dict) and isinstance(restored, dict):
+        return any(is_reordered(stored[key], restored[key]) for key in stored.keys() & restored.keys())
+    if isinstance(stored, list) and isinstance(restored, list) and stored != restored:
+        return sorted(map(repr, stored)) == sorted(map(repr, restored)) or any(map(is_reordered, stored, restored))
+    return False
+
+
+def check_restored(stored: Any, loaded: Any) -> None:
+    """A validator or __post_init__ runs again for a callback, and may use what has changed since the step."""
+    with contextlib.suppress(Mismatch):
+        if any(isinstance(part, set | frozenset) for _, part in walk_parts(loaded)):
+            if is_reordered(stored, dump(loaded)):  # each process hashes strings differently
+                report_doubt("a callback gets a set in another order than its step had: pass a list")
+        elif field := find_changed_field(stored, dump(loaded)):
+            report_doubt(
+                f"a {type(loaded).__name__} has computed its field {field} anew, so a callback gets another value than "
+                "its step had: compute it before creating the object"
+            )
+
+
+def dump_model(value: Any) -> Any:
+    data = json.loads(value.model_dump_json(by_alias=True, round_trip=True))
+    unset = {
+        path: names
+        for path, model in find_models(value)
+        if (names := sorted(type(model).model_fields.keys() - model.model_fields_set))
+    }
+    return {MODEL: data, UNSET: unset} if unset else data
+
+
+def count_keys(data: Any) -> int:
+    if isinstance(data, dict):
+        return len(data) + sum(map(count_keys, data.values()))
+    return sum(map(count_keys, data)) if isinstance(data, list) else 0
+
+
+def check_renamed(data: Any, value: Any) -> None:
+    """A model ignores a stored field that it lacks.  Another release may also have dropped one and added one."""
+    defaulted = [
+        f"{type(model).__name__}.{name}"
+        for _, model in find_models(value)
+        for name, field in type(model).model_fields.items()
+        if name not in model.model_fields_set and not field.exclude
+    ]
+    if defaulted and count_keys(data) > count_keys(value.model_dump(mode="json", round_trip=True, exclude_unset=True)):
+        report_doubt(
+            f"a step's callback gets the default of {defaulted[0]}, and not every value that the step stored: accept "
+            "the former name of a renamed field with AliasChoices"
+        )
+
+
+def load_model(data: Any, kind: Any) -> Any:
+    data, unset = (data[MODEL], data[UNSET]) if isinstance(data, dict) and data.keys() == {MODEL, UNSET} else (data, {})
+    value = kind.model_validate_json(json.dumps(data))
+    check_renamed(data, value)
+    for path, model in find_models(value) if unset else ():
+        model.model_fields_set.difference_update(unset.get(path, ()))
+    return value
+
+
+def dump(value: Any) -> Any:
+    """Return a copy that consists of JSON's types."""
+    if isinstance(value, enum.Enum):
+        return dump(value.value)
+    if isinstance(value, PLAIN):
+        return value
+    if isinstance(value, Decimal | uuid.UUID):
+        return str(value)
+    if isinstance(value, TIMES):
+        return value.isoformat() + (f"[{zone}]" if (zone := name_zone(value)) else "")
+    if isinstance(value, datetime.timedelta):
+        return {"days": value.days, "seconds": value.seconds, "microseconds": value.microseconds}
+    if isinstance(value, collections.abc.Mapping):
+        return {dump_key(key): dump(member) for key, member in value.items()}
+    if isinstance(value, list | tuple | set | frozenset):
+        return [dump(member) for member in value]
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        return dump(list_fields(value))
+    if hasattr(value, "model_dump_json") and not isinstance(value, type):  # pydantic
+        return dump_model(value)
+    raise Mismatch(f"{describe_type(type(value))} has no form in JSON: pass its id or parts, or use a dataclass")
+
+
+def dump_key(key: object) -> str:
+    return json.dumps(dump(key)) if isinstance(key, tuple) else str(dump(key))
+
+
+def load(data: Any, kind: Any) -> Any:
+    """The inverse of `dump()`."""
+    try:
+        return _load(data, kind)
+    except Mismatch:
+        raise
+    except (ValueError, TypeError, ArithmeticError, NameError, zoneinfo.ZoneInfoNotFoundError) as error:
+        raise Mismatch(f"it is not a valid {describe_type(kind)} ({type(error).__name__})") from error
+
+
+def _load(data: Any, kind: Any) -> Any:
+    origin, members = typing.get_origin(kind) or kind, typing.get_args(kind)
+    if kind in (Any, object):
+        return data
+    if hasattr(kind, "__supertype__") or hasattr(kind, "__value__"):  # NewType, and the statement `type`
+        return load(data, getattr(kind, "__supertype__", None) or kind.__value__)
+    if origin in (typing.Union, types.UnionType):
+        for member in members:
+            try:
+                return load(data, member)
+            except Mismatch:
+                continue
+    elif origin is typing.Literal:
+        for member in members:
+            if is_same(dump(member), data):
+                return member
+    elif kind in PLAIN:
+        if type(data) is kind or (kind is float and type(data) is int):
+            return data
+    elif kind is datetime.datetime and isinstance(data, str) and data.endswith("]"):
+        instant, _, zone = data[:-1].partition("[")
+        time = datetime.datetime.fromisoformat(instant)
+        return time.replace(fold=1) if zone == FOLD else time.astimezone(zoneinfo.ZoneInfo(zone))
+    elif kind in (Decimal, uuid.UUID, *TIMES):
+        if isinstance(data, str) or (kind is Decimal and type(data) is int):
+            return getattr(kind, "fromisoformat", kind)(data)
+    elif isinstance(kind, enum.EnumType):
+        return next((one for one in list[Any](kind) if dump(one) == data), None) or kind(data)
+    elif hasattr(kind, "model_validate_json"):
+        return load_model(data, kind)
+    elif isinstance(data, list):
+        if origin in LISTS or (origin is tuple and members[1:] in ((), (...,)) and len(members) != 1):
+            return LISTS.get(origin, tuple)(load(one, members[0] if members else Any) for one in data)
+        if origin is tuple:
+            return tuple(load(one, member) for one, member in zip(data, members, strict=True))
+        if hasattr(kind, "_fields"):  # NamedTuple
+            return kind(**load_fields(dict(zip(kind._fields, data, strict=True)), kind))
+    elif isinstance(data, dict):
+        if kind is datetime.timedelta:
+            return datetime.timedelta(**data)
+        if origin in MAPPINGS:
+            keys, values = members or (Any, Any)
+            return {load_key(key, keys): load(one, values) for key, one in data.items()}
+        if dataclasses.is_dataclass(origin) or typing.is_typeddict(origin):
+            return typing.cast(Any, origin)(**load_fields(data, origin, members))
+    raise Mismatch(f"its JSON has the type {type(data).__name__}, but the declared type is {describe_type(kind)}")
+
+
+def load_key(key: str, kind: Any) -> Any:
+    """JSON has only strings as keys."""
+    if isinstance(kind, enum.EnumType):
+        return load(next((one.value for one in list[Any](kind) if str(one.value) == key), key), kind)
+    if (typing.get_origin(kind) or kind) is tuple or hasattr(kind, "_fields"):
+        return load(json.loads(key), kind)
+    members = [one for one in typing.get_args(kind) if one not in (type(None),)]
+    if typing.get_origin(kind) in (typing.Union, types.UnionType) and len(members) == 1 and members[0] is not str:
+        return None if key == "None" else load_key(key, members[0])
+    return load(kind(key) if kind in (int, float) else BOOLEANS.get(key) if kind is bool else key, kind)
+
+
+def load_fields(data: dict[str, Any], kind: Any, arguments: tuple[Any, ...] = ()) -> dict[str, Any]:
+    """`arguments` are those of a generic class."""
+    hints, bound = typing.get_type_hints(kind), dict(zip(getattr(kind, "__parameters__", ()), arguments, strict=False))
+    return {name: load(value, bind_variables(hints.get(name, Any), bound)) for name, value in data.items()}
+
+
+def bind_variables(kind: Any, bound: dict[Any, Any]) -> Any:
+    if isinstance(kind, typing.TypeVar):
+        return bound.get(kind, Any)
+    variables = getattr(kind, "__parameters__", ()) if typing.get_origin(kind) else ()
+    return kind[tuple(bound.get(one, Any) for one in variables)] if variables else kind
+
+
+def is_same(given: Any, loaded: Any) -> bool:
+    """Equality that includes the types."""
+    if type(given) is int and type(loaded) in (Decimal, float):  # as for the default 0 of a model's field
+        return bool(given == loaded)
+    if type(loaded) in (str, list, tuple) and isinstance(given, type(loaded)) and type(given).__eq__ not in EQUALITIES:
+        report_doubt(
+            f"a step's callback gets a {type(given).__name__} as a plain {type(loaded).__name__}, without its =="
+        )
+    if isinstance(given, str) and type(loaded) is str and not isinstance(given, enum.Enum):
+        if type(given) is not str and not str(given) == format(given) == loaded:
+            report_doubt(f"a step's callback gets a {type(given).__name__} as a plain str, without its own text")
+        return given == loaded
+    if isinstance(given, collections.abc.Mapping) and isinstance(loaded, dict):
+        if type(given).__getitem__ not in PLAIN_LOOKUPS or hasattr(given, "__missing__"):
+            report_doubt(f"a step's callback gets a {type(given).__name__} as a plain dict, without its own lookups")
+        return given.keys() == loaded.keys() and all(is_same(given[key], loaded[key]) for key in given)
+    if isinstance(given, list | tuple) and isinstance(loaded, list | tuple):
+        is_same_kind = type(given) is type(loaded) or not hasattr(given, "_fields")
+        return is_same_kind and len(given) == len(loaded) and all(map(is_same, given, loaded))
+    if type(given) is not type(loaded):
+        return False
+    if dataclasses.is_dataclass(given):
+        names = [field.name for field in dataclasses.fields(given)]
+        check_attributes(given, loaded, names)
+        return all(is_same(getattr(given, name), getattr(loaded, name)) for name in names)
+    if hasattr(given, "model_dump_json"):
+        has_same_state = given.__pydantic_private__ == loaded.__pydantic_private__
+        return (
+            has_same_state and given.model_fields_set == loaded.model_fields_set and is_same(dict(given), dict(loaded))
+        )
+    if isinstance(given, datetime.datetime) and loses_rules(zone := given.tzinfo):
+        report_doubt(f"a step's callback gets a time with only the offset of its {type(zone).__name__}: use ZoneInfo")
+    if name_zone(given) == FOLD and given == loaded and not loaded.fold:
+        report_doubt("a step's callback gets a time of a model without its `fold`, so an hour early: use times in UTC")
+        return True
+    return bool(given == loaded) and name_zone(given) == name_zone(loaded)
+
+
+def is_plain_member(value: Any, kind: Any) -> bool:
+    """Whether it is declared as the str or int that it acts as, like a member of a StrEnum or of Django's choices."""
+    is_plain = isinstance(value, enum.Enum) and value == value.value and str(value) == str(value.value)
+    return is_plain and kind in (type(value.value), type(value.value) | None)
+
+
+def store(value: Any, kinds: collections.abc.Iterable[Any]) -> Any:
+    """Return the JSON form of `value`, after proving that it comes back unchanged as each of the types."""
+    try:
+        data = json.loads(json.dumps(dump(value), allow_nan=False, ensure_ascii=False).encode())
+    except Mismatch:
+        raise
+    except (ValueError, RecursionError) as error:
+        raise Mismatch(f"JSON cannot represent it ({type(error).__name__})") from error
+    for kind in kinds:
+        if not is_same(value, loaded := load(data, kind)) and not is_plain_member(value, kind):
+            given, found = describe_type(type(value)), describe_type(type(loaded))
+            change = f"as {found}" if given != found else "with other members or types"
+            remedy = "pass its id" if hasattr(value, "_sa_instance_state") else "declare its exact type"
+            mappings = (part for _, part in walk_parts(value) if isinstance(part, collections.abc.Mapping))
+            if any(not isinstance(key, str) for mapping in mappings for key in mapping):
+                remedy += ", with the type of its keys, as in dict[int, str], because JSON has only strings as keys"
+            if given == found and hasattr(value, "model_dump_json"):
+                fields = type(value).model_fields
+                names = [one for one in fields if not is_same(getattr(value, one, None), getattr(loaded, one, None))]
+                change += f" ({', '.join(names)})" if names else ""
+                remedy = "check its defaults, validators, excluded and private fields, and the zones of its times"
+            elif type(value) is dict is type(loaded):
+                names = [repr(one) for one in value if one not in loaded or not is_same(value[one], loaded[one])]
+                change += f" ({', '.join(names[:5])})" if names else ""
+            raise Mismatch(f"this {given} would come back {change}: {remedy}")
+    return data

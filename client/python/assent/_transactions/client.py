@@ -1,0 +1,374 @@
+"""The application's side: sagas, TCC, messages, transactions and clocks."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import dataclasses
+import os
+import secrets
+import ssl
+import time
+import weakref
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from typing import Any, Literal, NamedTuple, Self
+
+from .._base.blocking import BlockingContext, make_blocking, make_blocking_context, shield
+from .._base.call import Call
+from .._base.handler_scope import check_new_xid
+from .._base.json import decode, encode, name_fields
+from .._base.scope import install_early_hooks, warn_once
+from .._base.single_use import SingleUse, make_context
+from .._databases.database import GUARD_TABLE, check_table_name
+from .._databases.enclosing import check_sent_messages, watch_submission
+from .._databases.local import is_connector, open_local
+from .._errors import Error, OutcomeUnknown, note_interruption
+from .._participants.guarded_block import query_outcome, run_guarded
+from .._protocol.requests import begin_new, check_urls, report
+from .._protocol.state import ROLLBACKS, State, await_end, fetch_state, limit_wait_ms, parse_state, watch_result
+from .._protocol.transport import Token, Trace, Transport, quote
+from .global_block import run_global
+from .transaction import AsyncTransaction, Mode, Transaction
+
+CONTRADICTED = (
+    "the message is {} although its local transaction has {}: repair the data, and let the handler of "
+    "`query_url` enter a guard on the same database"
+)
+CHANGED_PAYLOAD = (
+    "a payload has changed within message_on_commit(), but the message has the one from the block's start: use the "
+    "outbox for a payload that depends on the block's work"
+)
+CHANGED_STEPS = (
+    "the list of steps has changed within message_on_commit(), but the message has those from the block's start: use "
+    "the outbox for messages that depend on the block's work"
+)
+NO_URL = "a step has a payload but only empty URLs, so it succeeds without a call: check the settings of those URLs"
+NO_COMPENSATION = (
+    "a step of a saga has no compensation, so its work stays if another step fails, although the saga is then "
+    'ROLLED_BACK: if there is nothing to undo, pass compensate_url=""'
+)
+
+
+@dataclasses.dataclass
+class Snapshot:
+    """Of a payload, shared by the operations that were given that object with the same values."""
+
+    text: str
+    is_refilled: bool = False  # a later operation has been given it with other values
+
+
+snapshots: weakref.WeakValueDictionary[int, Snapshot] = weakref.WeakValueDictionary()  # by the id of the payload
+
+
+class Operation:
+    """It may be given a payload that the application changes afterwards."""
+
+    def __init__(self, **fields: Any) -> None:
+        self._fields = name_fields(**fields)
+        targets = (value for name, value in fields.items() if name.endswith(("_url", "resource")))
+        if fields["payload"] is not None and not any(targets):
+            warn_once(NO_URL)
+        text, snapshot = self._encode_payload(), snapshots.get(id(fields["payload"]))
+        if snapshot is not None and snapshot.text != text:
+            snapshot.is_refilled, snapshot = True, None
+        self._snapshot = snapshots[id(fields["payload"])] = snapshot or Snapshot(text)
+
+    def _encode_payload(self) -> str:
+        with contextlib.suppress(TypeError, ValueError):  # the submission reports it
+            return encode(self._fields.get("payload"))
+        return ""
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({self._fields})"
+
+
+def list_fields(operations: Sequence[Operation]) -> list[dict[str, Any]]:
+    """If one object has been refilled for each operation, each gets the values that it was given."""
+    return [
+        one._fields | ({"payload": decode(snapshot.text.encode())} if snapshot.is_refilled and snapshot.text else {})
+        for one in operations
+        for snapshot in [one._snapshot]
+    ]
+
+
+class Step(Operation):
+    """A step of a saga or message.  Keywords are further fields of a step, such as `branch` and `keep_result`."""
+
+    def __init__(self, action_url: str, compensate_url: str | None = None, payload: object = None, **fields: Any):
+        check_urls(fields, action_url=action_url)
+        super().__init__(action_url=action_url, compensate_url=compensate_url, payload=payload, **fields)
+
+
+class Branch(Operation):
+    """A branch of `Client.tcc()`.  Keywords are further fields of a branch."""
+
+    def __init__(self, try_url: str, confirm_url: str, cancel_url: str, payload: object = None, **fields: Any):
+        check_urls(fields, try_url=try_url, confirm_url=confirm_url, cancel_url=cancel_url)
+        super().__init__(try_url=try_url, confirm_url=confirm_url, cancel_url=cancel_url, payload=payload, **fields)
+
+
+class VectorStamp(NamedTuple):
+    vector: Mapping[str, int]
+    epoch: int
+
+
+class BaseClient:
+    def __init__(
+        self,
+        nodes: str | Sequence[str] | None = None,
+        *,
+        namespace: str | None = None,
+        token: Token | None = None,
+        tls: str | os.PathLike[str] | ssl.SSLContext | None = None,
+        timeout: float = 30,
+        trace: Trace | None = None,
+        cluster_identity: str | None = None,
+    ) -> None:
+        """Nothing is sent before the first request.
+
+        nodes      HTTP addresses, as a list or separated by commas.  If omitted, ASSENT_ENDPOINTS has them, and
+                   ASSENT_NAMESPACE, ASSENT_TOKEN and ASSENT_CA_FILE are the defaults of the next three.
+        token      an access token, or a function that returns the current one; it is called for each attempt
+        tls        a CA file, or a context, for example with a client certificate
+        timeout    the seconds for which a request is retried
+        trace      a function that adds `traceparent` to a dictionary, such as `opentelemetry.propagate.inject`
+        cluster_identity
+                   the only cluster to use, as `assentctl status` shows it.  The default is ASSENT_CLUSTER_IDENTITY.
+                   Without one, the client learns it from the nodes.
+        """
+        if nodes is None:
+            nodes = os.environ.get("ASSENT_ENDPOINTS", "")
+            namespace = os.environ.get("ASSENT_NAMESPACE") if namespace is None else namespace
+            token = token or os.environ.get("ASSENT_TOKEN")
+            tls = tls or os.environ.get("ASSENT_CA_FILE") or None
+        if cluster_identity is None:
+            cluster_identity = os.environ.get("ASSENT_CLUSTER_IDENTITY") or None
+        if tls is not None and not isinstance(tls, ssl.SSLContext):
+            if not os.path.isfile(tls):
+                raise FileNotFoundError(f"the CA file {os.fspath(tls)!r} does not exist")
+            tls = ssl.create_default_context(cafile=tls)
+        self._transport = Transport(
+            isinstance(self, AsyncClient),
+            nodes.split(",") if isinstance(nodes, str) else nodes,
+            namespace=namespace or "",
+            token=token,
+            tls=tls,
+            timeout=timeout,
+            trace=trace,
+            cluster_identity=cluster_identity,
+        )
+        install_early_hooks()
+
+    async def _submit(self, path: str, xid: str | None, wait: float, **fields: Any) -> State:
+        deadline = time.monotonic() + wait
+        check_new_xid(xid)
+        # Drawn here, so that OutcomeUnknown can name it.  Increasing xids keep the indexes of guard rows compact.
+        xid = xid if xid is not None else f"{time.time_ns() // 1000:014x}{secrets.token_hex(9)}"
+        try:
+            submitted = await self._transport.post(path, xid=xid, wait_ms=limit_wait_ms(wait), **fields)
+            state = await await_end(self._transport, parse_state(submitted), deadline)
+        except BaseException as error:  # a cancellation, or the exception of a signal handler
+            if not isinstance(error, Error | OutcomeUnknown | TypeError | ValueError):
+                note_interruption(error, f"transaction {xid} may go on")
+            raise
+        if not fields.get("parent") and state.status not in ROLLBACKS:
+            watch_submission()
+        if not fields.get("parent") and wait:
+            watch_result(state)
+        return state
+
+
+class AsyncClient(BaseClient):
+    """`Client` for asyncio.  Tasks may share it; each event loop gets its own connections."""
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        await self._transport.close()
+
+    async def cluster_identity(self) -> str | None:
+        """Get the identity of the client's cluster; None until all its nodes run version 0.4 or later."""
+        return await self._transport.fetch_identity()
+
+    async def request(
+        self,
+        method: Literal["GET", "POST", "PUT", "DELETE"],
+        path: str,
+        fields: Mapping[str, Any] | None = None,
+        *,
+        key: str | None = None,
+    ) -> dict[str, Any]:
+        """Call any JSON route below /api/v1/ and return its `data`.  `key` replaces the random idempotency key."""
+        return await self._transport.request(method, path, fields or {}, key)
+
+    async def saga(self, /, steps: Sequence[Step], *, xid: str | None = None, wait: float = 0, **fields: Any) -> State:
+        """Submit a saga, and wait up to `wait` seconds for its end.  A rollback is a state, not an exception."""
+        named = list_fields(steps)
+        exposed = named if fields.get("concurrent") and len(named) > 1 else named[:-1]
+        if fields.get("on_failure") != "retry" and any("compensateUrl" not in step for step in exposed):
+            warn_once(NO_COMPENSATION)
+        return await self._submit("transaction/saga", xid, wait, steps=named, **fields)
+
+    async def tcc(
+        self, /, branches: Sequence[Branch], *, xid: str | None = None, wait: float = 0, **fields: Any
+    ) -> State:
+        """Submit a TCC transaction whose tries the coordinator makes; otherwise like `saga()`."""
+        named = [{"branch": f"{number:02}"} | branch for number, branch in enumerate(list_fields(branches), 1)]
+        return await self._submit("transaction/begin", xid, wait, mode="TCC", execute=True, branches=named, **fields)
+
+    async def message(
+        self, /, steps: Sequence[Step], *, xid: str | None = None, wait: float = 0, **fields: Any
+    ) -> State:
+        """Send a message without a local transaction; otherwise like `saga()`."""
+        return await self._submit("transaction/message", xid, wait, steps=list_fields(steps), **fields)
+
+    @make_context
+    async def message_on_commit(
+        self,
+        /,
+        connection: object,
+        steps: Sequence[Step],
+        *,
+        query_url: str,
+        guard_table: str = GUARD_TABLE,
+        **fields: Any,
+    ) -> AsyncIterator[str]:
+        """Run the block in a local transaction, and send the message if and only if that commits.  Yields the xid.
+
+        The handler of `query_url` must enter a guard on the same database.
+        """
+        if not query_url:
+            raise ValueError("query_url is empty: the message would be sent without a commit")
+        if is_connector(connection):
+            raise TypeError("message_on_commit() takes a connection, not a function that opens one")
+        given = steps if isinstance(steps, Collection) else None  # an iterator can be read only once
+        transport, table, named = self._transport, check_table_name(guard_table), list_fields(steps := list(steps))
+        local, prepared = await open_local(connection), [one._encode_payload() for one in steps]
+        try:
+            for hooks in "._integrations.django.hooks", "._integrations.sqlalchemy.rollbacks":
+                check_sent_messages(hooks, local.owner)
+            begun = await begin_new(
+                transport, "transaction/message/prepare", steps=named, query_url=query_url, **fields
+            )
+        except BaseException:
+            await local.release()
+            raise
+        xid, is_committing, is_committed = begun["xid"], False, False
+        incarnation = begun.get("incarnation", "")
+        call = Call(xid=xid, branch="00", op="action", namespace=transport.namespace, incarnation=incarnation)
+
+        async def submit() -> None:
+            nonlocal is_committed
+            is_committed = True
+            conflict = CONTRADICTED.format("not sent", "committed")
+            await report(transport, "transaction/message", 0, conflict, xid=xid)
+
+        try:
+            async with run_guarded(local, table, call, submit) as verdict:
+                if verdict != "RUN":
+                    raise Error("TXN_DECIDED", f"the cluster has rolled back {xid} at its timeout")
+                yield xid
+                if prepared != [one._encode_payload() for one in steps]:
+                    warn_once(CHANGED_PAYLOAD)
+                if given is not None and list(given) != steps:
+                    warn_once(CHANGED_STEPS)
+                is_committing = True
+            watch_submission()
+        except (Exception, asyncio.CancelledError) as error:
+            if is_committing and not isinstance(error, Exception):
+                note_interruption(error, f"the message {xid} and its work may have committed")
+            if is_committed:  # a hook has failed
+                raise
+            # Only the rows can tell: the block may have committed by itself, or a proxy may have lost the response.
+            outcome = None
+            try:
+                with shield():
+                    outcome = await query_outcome(connection, table, call)
+            except Exception as failure:
+                if isinstance(failure, Error) and failure.code == "CORRUPT":
+                    raise OutcomeUnknown(failure.message, xid) from error
+            if outcome == "ABORTED":
+                conflict = CONTRADICTED.format("sent", "rolled back")
+                await report(transport, "transaction/rollback", 0, conflict, xid=xid, reason=type(error).__name__)
+            elif isinstance(error, Exception) and (is_committing or outcome == "COMMITTED"):
+                raise OutcomeUnknown(f"{error}; the query to the sender decides", xid) from error
+            raise
+
+    def transaction(
+        self, mode: Mode = "XA", *, wait: float = 10, guard_table: str = GUARD_TABLE, **fields: Any
+    ) -> contextlib.AbstractAsyncContextManager[AsyncTransaction]:
+        """See `Client.transaction()`."""
+        table = check_table_name(guard_table)
+        return SingleUse(run_global(AsyncTransaction, self._transport, wait, table, {"mode": mode, **fields}))
+
+    async def state(self, xid: str, *, wait: float = 0) -> State:
+        """Get the state of a transaction, after waiting up to `wait` seconds for its end."""
+        deadline = time.monotonic() + wait
+        return await await_end(self._transport, await fetch_state(self._transport, xid), deadline)
+
+    async def lamport(self, clock: str = "default", *, received: int | None = None) -> int:
+        """Advance a Lamport clock, beyond `received` if it is given."""
+        path = "lamport/tick" if received is None else "lamport/sync"
+        return int((await self._transport.post(path, clock=clock, received=received))["value"])
+
+    async def vector(self, node: str, clock: str = "default", *, received: VectorStamp | None = None) -> VectorStamp:
+        """Count an event of `node` in a vector clock, after merging `received` if it is given."""
+        if received is None:
+            stamp = await self._transport.post("vector-clock/tick", clock=clock, node=node)
+        else:
+            vector, epoch = received
+            stamp = await self._transport.post(
+                "vector-clock/sync", clock=clock, node=node, received=vector, epoch=epoch
+            )
+        return VectorStamp(stamp["vector"], stamp["epoch"])
+
+    async def timestamp(self) -> int:
+        """Allocate a timestamp that is larger than all earlier ones."""
+        return await self._transport.fetch_timestamp()
+
+    async def sequence(self, name: str, count: int = 1, *, key: str | None = None) -> range:
+        """Allocate the next numbers of a sequence.  A repetition with the same `key` gets the same ones.
+
+        No rollback returns them, so your rows have a gap unless you repeat the work with that key.
+        """
+        numbers = await self._transport.request("POST", f"sequence/{quote(name)}", {"count": count}, key)
+        return range(numbers["first"], numbers["last"] + 1)
+
+
+class Client(BaseClient):
+    """A client of one cluster and namespace.  Threads may share it; a forked process gets its own connections."""
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def transaction(
+        self, mode: Mode = "XA", *, wait: float = 10, guard_table: str = GUARD_TABLE, **fields: Any
+    ) -> contextlib.AbstractContextManager[Transaction, None]:
+        """Commit at the end of the block, or roll back if it raises an exception.
+
+        `wait` limits the wait for work that the leader does after the decision.  Keywords are fields of the begin.
+        """
+        table = check_table_name(guard_table)
+        return BlockingContext(
+            SingleUse(run_global(Transaction, self._transport, wait, table, {"mode": mode, **fields}))
+        )
+
+    close = make_blocking(AsyncClient.close)
+    cluster_identity = make_blocking(AsyncClient.cluster_identity)
+    request = make_blocking(AsyncClient.request)
+    saga = make_blocking(AsyncClient.saga)
+    tcc = make_blocking(AsyncClient.tcc)
+    message = make_blocking(AsyncClient.message)
+    message_on_commit = make_blocking_context(AsyncClient.message_on_commit)
+    state = make_blocking(AsyncClient.state)
+    lamport = make_blocking(AsyncClient.lamport)
+    vector = make_blocking(AsyncClient.vector)
+    timestamp = make_blocking(AsyncClient.timestamp)
+    sequence = make_blocking(AsyncClient.sequence)

@@ -1,0 +1,685 @@
+"""A transaction that the application decides: XA, AT or TCC.
+
+    begin --- join, register, lock --- XA: prepare each branch --- commit request --- XA: commit each branch
+                       |               AT: commit each branch        |        |
+                       '--------------------------'------------- refused   no response
+                                                  |                  |        |
+                                              roll back <------------'     OutcomeUnknown; the leader finishes
+
+A branch is registered before its work begins, so the cluster knows every branch that a dead application leaves.
+"""
+
+import asyncio
+import contextlib
+import math
+import secrets
+import time
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self
+
+from .._base.blocking import identify_caller, is_blocking, is_in_event_loop, make_blocking, run, shield
+from .._base.call import Call, format_headers
+from .._base.handler import current_handler
+from .._base.scope import Block, Strict, Surroundings, current, is_new_call_stack, log, outside, warn_once
+from .._base.single_use import TryHeaders
+from .._databases.commit_order import CommitOrder
+from .._databases.database import MISSING_TABLE, Database
+from .._databases.foreign import read_error_code
+from .._databases.hook_threads import PendingHooks
+from .._databases.local import Local, is_connector, open_local
+from .._databases.overwrites import LOST_IN_TRANSACTION, EarlyLoads, Overwrites
+from .._databases.psycopg_hooks import check_hidden_cursors
+from .._databases.resource import check_access, check_kind
+from .._databases.rows import Rows
+from .._databases.savepoints import Markers, check_losses, has_work, record_call
+from .._diagnostics.unseen_writes import Tables, list_views
+from .._errors import Error, OutcomeUnknown, add_note, note_interruption
+from .._protocol.requests import (
+    COMMITTED,
+    REPORT_SECONDS,
+    begin_new,
+    check_urls,
+    fetch_last_error,
+    post_report,
+    post_undecided,
+    report,
+    report_heuristic,
+)
+from .._protocol.state import (
+    ROLLBACKS,
+    Poll,
+    State,
+    await_descendants,
+    await_end,
+    await_later_cancels,
+    await_outermost,
+    fetch_state,
+    limit_wait_ms,
+    parse_state,
+)
+from .._protocol.transport import Transport, quote
+from .lock_waits import branch_owners
+
+if TYPE_CHECKING:
+    from .._steps.steps import Execution
+
+Mode = Literal["XA", "AT", "TCC"]
+
+UNDEFINED_OBJECT = "42704"
+READ_ONLY = "25006", 1792
+TIMED_OUT = "the transaction's timeout has passed, which ends a wait for a lock, as in a deadlock across databases"
+# The leader commits the branches that the application has not reported within this time after the decision.
+FINISH_MS = 500
+# How long after its deadline a joined request's hooks wait for the outcome.
+HOOK_WAIT_SECONDS = 120.0
+# How long they then wait for the rest of the caller's transaction, whose confirms may depend on them.
+TREE_WAIT_SECONDS = 10.0
+# How long a block's own callback may wait for a lock, which the caller may be holding.
+CALLBACK_SECONDS = 2.0
+ESCAPED = (
+    "the application ended the local transaction at {} inside the block, and its later statements there may have "
+    "been committed"
+)
+FLUSHED = "a hook has used or changed a session that was already flushed: join that session last"
+NOTIFIED = "an AT branch runs NOTIFY, which is delivered even if the transaction rolls back: use the outbox"
+REFUSED_IN_BRANCH = (
+    "in an XA branch, the server refuses DDL, TRUNCATE, LOCK TABLES, BEGIN, COMMIT and ROLLBACK, also those of a "
+    "procedure, and any statement after a deadlock: use DELETE instead of TRUNCATE, and run DDL outside the block"
+)
+KEPT = "a table at {} has no transactions, and has kept its changes"
+JOINED_TWICE = "it has joined two connections to one database, and each waits for the other's locks: use one for a row"
+HOOKS = (
+    "a nested transaction cannot run hooks, such as after_commit, because it commits after its block: send a message "
+    "through the outbox instead"
+)
+
+
+class Member(NamedTuple):
+    branch: str
+    resource: str
+    local: Local
+
+
+class Role(NamedTuple):
+    is_strict: Strict
+    is_joined: bool  # it is the transaction of a request from another service, or of a block within that
+    outer: "BaseTransaction | None"  # of such a block
+
+
+class BaseTransaction:
+    xid: str
+    state: State
+    """The latest state that the cluster reported."""
+
+    def __init__(
+        self, transport: Transport, begun: Mapping[str, Any], cluster: str | None, guard_table: str, role: Role
+    ) -> None:
+        self.xid = begun["xid"]
+        self.state = parse_state(begun)
+        self._transport = transport
+        self._cluster = cluster
+        self._mode = begun["mode"]
+        self._incarnation = begun.get("incarnation", "")
+        self._guard_table = guard_table
+        self._members: list[Member] = []
+        self._branches: set[str] = set()
+        self._incomplete = 0  # branches that may be registered but whose join has not succeeded
+        self._released: list[Local] = []
+        self._loaded: EarlyLoads = {}  # outside its branches and steps
+        self._late_hooks: list[Callable[[], None]] = []  # of a joined request
+        self._is_open = True
+        timeout_us = begun["deadlineUs"] - begun["createdUs"] if begun.get("deadlineUs") else None
+        self._deadline = None if timeout_us is None else time.monotonic() + timeout_us / 1e6
+        self._outer = role.outer
+        # The work of TCC is undone by its cancels, wherever it is written.
+        self._scope = Block(self, is_strict=role.is_strict, is_joined=role.is_joined, watches=self._mode != "TCC")
+        self._tables: Tables = Tables(self._scope) if role.outer is None else role.outer._tables
+        self._scope.tables = self._tables
+        self._commit_order = CommitOrder()  # its branches are the members
+        self._committers: list[Member] = []  # the members in that order
+        self._has_children = False
+        self._unvoted: dict[object, str] = {}  # the children that the commit needs, each with the error of its absence
+        self._callers: set[object] = set()  # the tasks and threads that have begun them
+        self._unrepeatable: list[object] = []  # the requests whose bodies have failed after their votes
+        self._escape = ""  # why a rollback may not undo everything
+        self._steps: list[Execution] = []  # those of this process, in the order of their registration
+        self._needs_restoring = False  # an AT branch may have committed
+        self._min_wait = 0.0  # after the commit
+        self._has_nested = True  # until the cluster says otherwise
+
+    @classmethod
+    async def _begin(cls, transport: Transport, fields: Mapping[str, Any], guard_table: str, role: Role) -> Self:
+        begun = await begin_new(transport, "transaction/begin", **fields)
+        return cls(transport, begun, await transport.fetch_identity(), guard_table, role)  # known from that response
+
+    async def _ensure_begun(self) -> None:
+        """Call it before the xid is used as a parent."""
+
+    def _expect_vote(self, child: object, absence: str) -> None:
+        """The transaction cannot commit until `_accept_vote(child)`."""
+        self._unvoted[child] = absence  # before the check, since another thread may be ending the block
+        if (failure := self._scope.failure) or not self._is_open:
+            del self._unvoted[child]
+            if not failure:  # nobody may read the task's exception
+                warn_once("a task calls a step or a service after the end of its transaction: await the task")
+            failure = failure and f"{failure}; only the entire transaction can be repeated"
+            raise Error("CONFLICT", failure or f"the block of {self.xid}, in which this task began, has ended")
+        self._callers.add(identify_caller())
+
+    def _expect_child(self, child: object, absence: str) -> None:
+        self._expect_vote(child, absence)
+        self._has_children = True
+
+    def _list_databases(self) -> list[Database]:
+        """The connections that it and the blocks around it have joined."""
+        outer = self._outer._list_databases() if self._outer is not None else []
+        return [member.local.database for member in self._members] + outer
+
+    @staticmethod
+    def _draw_step_branch() -> str:
+        return f"step-{secrets.token_hex(8)}"
+
+    async def _post_registration(self, **fields: Any) -> dict[str, Any]:
+        try:
+            return await post_undecided(self._transport.adapt(), "transaction/step", **fields)
+        except Error as error:
+            if error.code == "TXN_NOT_FOUND":
+                raise Error(error.code, f"{error.message}; all services must use one cluster and namespace") from error
+            if error.code in ("NO_ROUTE", "METHOD", "UPGRADE_PENDING"):
+                raise Error("UPGRADE_PENDING", f"steps need feature level 16 on all nodes: {error.message}") from error
+            raise
+
+    async def _post_step(self, execution: "Execution", branch: str, parent: Mapping[str, Any]) -> Call:
+        owner = await self._post_registration(**parent, branch=branch, **execution.describe(branch))
+        namespace, incarnation = self._transport.namespace, owner.get("incarnation", "")
+        execution.call = Call(xid=owner["xid"], branch=branch, op="try", namespace=namespace, incarnation=incarnation)
+        self._steps.append(execution)
+        return execution.call
+
+    async def _start_step(self, execution: "Execution") -> None:
+        """Call it before the step's local transaction begins."""
+
+    async def _register_step(self, execution: "Execution") -> Call:
+        parent = {"xid": self.xid, "incarnation": self._incarnation or None}
+        return await self._post_step(execution, self._draw_step_branch(), parent)
+
+    async def _finish_step(self, execution: "Execution") -> None:
+        """Call it before the step's local commit."""
+        if execution.kept is not None and (call := execution.call) is not None:
+            fields = {"xid": call.xid, "branch": call.branch, "result": execution.kept}
+            await post_undecided(self._transport.adapt(), "transaction/branch/change", **fields)
+
+    def _owns_steps(self) -> bool:
+        return any(step.call is not None and step.call.xid == self.xid for step in self._steps)
+
+    def _may_block_callbacks(self) -> bool:
+        """Whether the thread that would wait for the steps' callbacks may be the one that has to serve them."""
+        return bool(self._steps) and is_blocking.get() and (self._scope.occupies_worker or is_in_event_loop())
+
+    async def _finish_steps_here(self) -> bool:
+        """After the decision.  Return whether all its own callbacks have run."""
+        if self.state.outcome or self.state.status not in ("COMMITTING", "ROLLING_BACK"):
+            return False
+        op, steps = ("confirm", self._steps) if self.state.status == "COMMITTING" else ("cancel", self._steps[::-1])
+        deadline = time.monotonic() + CALLBACK_SECONDS
+        may_follow_others = op == "cancel" and (self._has_children or bool(self._unvoted))
+        done = set(self._branches)  # those that no compensation waits for
+        for execution in steps:
+            if execution.declaration.function.is_async or execution.call is None or execution.call.xid != self.xid:
+                return False
+            if may_follow_others and not await await_later_cancels(self._transport, execution.call, done, deadline):
+                return False
+            try:
+                await execution.finish(op, time.monotonic() + CALLBACK_SECONDS)
+            except Exception as error:
+                log.warning("a %s of %r is left to the cluster: %s", op, self.xid, type(error).__name__)
+                return False
+            done.add(execution.call.branch)
+        return True
+
+    def _accept_vote(self, child: object) -> None:
+        self._unvoted.pop(child, None)
+
+    def _list_unvoted(self) -> list[object]:
+        return list(self._unvoted.copy())
+
+    async def _bar_child(self, xid: str) -> bool:
+        """Prove that the request with this xid has left neither a step nor a vote, so that it can be repeated."""
+        try:
+            await self._post_registration(xid=self.xid, incarnation=self._incarnation or None, branch=xid)
+        except Error as error:
+            if error.code != "UPGRADE_PENDING":  # then there are no steps
+                return False
+        return await self._end_child(xid)
+
+    async def _end_child(self, xid: str) -> bool:
+        """Roll back the request with this xid unless it has voted.  Return whether it has left nothing."""
+        transport = self._transport.adapt()
+        try:
+            state = await fetch_state(transport, xid)
+            if state.status == "ACTIVE":  # a Java service reports an ordinary rollback after its response
+                await transport.request("POST", "transaction/rollback", {"xid": xid})
+                state = await fetch_state(transport, xid)
+        except Error as error:
+            return error.code == "TXN_NOT_FOUND"
+        return state.status in ROLLBACKS and not state.outcome
+
+    def _fail(self, reason: str) -> Error:
+        """Prevent the commit, even if the application catches the returned error."""
+        return self._scope.fail(reason)
+
+    def _record_escape(self, reason: str) -> OutcomeUnknown:
+        """Work of the transaction may have committed by itself.  It can only roll back, with a heuristic outcome."""
+        self._escape = self._escape or reason
+        return OutcomeUnknown(f"it is rolled back, but {reason}", self.xid)
+
+    def _get_doubt(self) -> str:
+        """Why a rollback is not complete."""
+        return self._escape or self._scope.outside_write
+
+    def _get_remaining_ms(self) -> int | None:
+        return None if self._deadline is None else max(1, int(1000 * (self._deadline - time.monotonic())))
+
+    def _has_member(self, handle: object) -> bool:
+        """Whether it or a block around it has joined this connection of Django, or the one with this alias."""
+        alias = handle if isinstance(handle, str) else getattr(handle, "alias", None)
+        if alias is not None and any(getattr(local.handle, "alias", None) == alias for _, _, local in self._members):
+            return True
+        return self._outer is not None and self._outer._has_member(handle)
+
+    def _make_call(self, branch: str, op: str) -> Call:
+        namespace = self._transport.namespace
+        return Call(xid=self.xid, branch=branch, op=op, namespace=namespace, incarnation=self._incarnation)
+
+    def _check_open(self) -> None:
+        if not self._is_open:
+            raise ValueError("the transaction's block has ended")
+
+    async def _register(self, branch: str | None, **fields: Any) -> dict[str, Any]:
+        """The caller decrements `_incomplete` once the branch is ready."""
+        self._check_open()
+        branch = branch or f"{len(self._branches) + 1:02}"
+        if branch in self._branches:  # the cluster would take it for a repetition
+            raise ValueError(f"the transaction already has a branch {branch!r}")
+        self._branches.add(branch)
+        self._incomplete += 1
+        return await post_undecided(self._transport, "transaction/branch", xid=self.xid, branch=branch, **fields)
+
+    def _check_escape(self, is_flushed: bool) -> None:
+        """Fail if work may have committed by itself: in a service that did not join, or after SQL ended a branch."""
+        for _, resource, local in self._members:
+            if local.is_working and (local.is_autocommitting() or (is_flushed and local.database.is_idle())):
+                self._record_escape(ESCAPED.format(resource))
+        if self._escape:
+            raise self._record_escape(self._escape)
+
+    async def _flush(self, is_nested: bool) -> None:
+        self._check_escape(is_flushed=False)  # or the flush itself would commit
+        if self._scope.failure and any(member.local.database.is_closed() for member in self._members):
+            self._check_failures()  # the driver's error would hide the cause
+        for member in self._members:
+            if member.local.is_working:
+                try:
+                    await member.local.flush()
+                except Exception as error:
+                    if "session is in 'prepared' state" in str(error):
+                        add_note(error, FLUSHED)
+                    raise
+            if is_nested and self._scope.is_joined and (hooks := member.local.take_hooks(self._describe_hooks())):
+                self._late_hooks.append(hooks)
+            if is_nested and member.local.has_hooks():
+                raise Error("UNSUPPORTED", HOOKS)
+        self._is_open = False
+        if any(member.local.has_pending_changes() for member in self._members):
+            raise Error("CONFLICT", FLUSHED)
+        await self._scope.check_servers()
+
+    def _check_failures(self) -> None:
+        if failure := self._scope.failure or next(iter(self._unvoted.copy().values()), ""):
+            raise Error("CONFLICT", failure)
+
+    async def _check_tables(self, resource: str, local: Local, is_nested: bool) -> None:
+        """The cluster may roll an XA branch back, and does not learn what has stayed."""
+        if local.database.HAS_SETTINGS or not (is_nested or is_new_call_stack()):
+            return
+        if await local.database.has_irreversible_writes():
+            warn_once(f"a table at {resource} has no transactions, so no rollback undoes its changes: use InnoDB")
+            self._scope.tolerate_write(KEPT.format(resource))
+
+    async def _vote(self, is_nested: bool) -> None:
+        self._check_failures()
+        if self._incomplete:
+            raise Error("CONFLICT", "a join or registration failed inside the block")
+        for markers in self._scope.markers[-1]:
+            await markers.check()
+        if len(self._members) > 1:
+            check_hidden_cursors([local.handle for _, _, local in self._members])
+        for _, resource, local in self._members:
+            await local.database.verify()
+            await check_access(self._transport, resource, local.database)
+            if self._mode == "AT":
+                await local.check_at()
+                if local.usage is not None and local.usage.has_notified:
+                    self._scope.doubts.add(NOTIFIED)
+            else:
+                await self._check_tables(resource, local, is_nested)
+        check_losses(self._scope)
+        with self._scope.doubts.collect():
+            for _, _, local in self._members:
+                if local.missed and self._has_work():
+                    local.report_missed_rows()
+            if self._mode == "AT":
+                self._commit_order.check_early_commit()
+            self._committers = [self._members[index] for index in self._commit_order.arrange(is_nested)]
+        self._scope.check_doubts()
+        for branch, resource, local in self._committers if self._mode == "AT" else self._members:
+            if self._mode == "AT":
+                await local.check_at()  # again, if another task has used the connection meanwhile
+                self._needs_restoring = True
+                await local.commit()
+            else:
+                await self._write_evidence(branch, resource, local)
+                await local.prepare()
+
+    async def _write_evidence(self, branch: str, resource: str, local: Local) -> None:
+        rows = Rows(local.database, self._guard_table, self._make_call(branch, "prepare"))
+        try:
+            is_written = await rows.write_evidence()
+        except Exception as error:
+            if read_error_code(error) in READ_ONLY:
+                add_note(error, f"a branch writes a guard row, so {resource} cannot be read-only: do not join it")
+            elif read_error_code(error) in MISSING_TABLE:
+                add_note(error, f"a branch writes a guard row: keep the schema of that table on the path of {resource}")
+            raise
+        if not is_written:
+            raise Error("TXN_DECIDED", f"the cluster has rolled back {self.xid}, for example at its timeout")
+
+    async def _commit(self, wait: float, is_nested: bool) -> None:
+        try:
+            await self._request_commit(wait, is_nested)
+        except Error as error:  # and nothing else: after OutcomeUnknown or a cancellation it may have committed
+            await self._roll_back(error, wait)
+            raise
+        # A nested transaction has only voted.
+        if self.state.status in COMMITTED and self._mode == "XA" and self._members:
+            if await self._commit_branches():
+                self.state = await report(self._transport, "transaction/finished", xid=self.xid) or self.state
+            else:
+                self._min_wait = REPORT_SECONDS  # only the leader can tell whether that branch is lost
+
+    async def _request_commit(self, wait: float, is_nested: bool) -> None:
+        """Raise Error only if no attempt has committed."""
+        finishes = self._mode == "XA" and bool(self._members) and not is_nested
+        try:
+            decided = await self._transport.post(
+                "transaction/commit",
+                xid=self.xid,
+                prepared=True,
+                finish_ms=FINISH_MS if finishes else None,
+                wait_ms=None if finishes else limit_wait_ms(wait),
+            )
+            self.state, self._has_nested = parse_state(decided), decided.get("nestedCount") != 0
+            self._has_children |= bool(decided.get("nestedCount"))  # also those of parent=
+        except Error as refusal:
+            if refusal.code in ("TXN_DECIDED", "TXN_NOT_FOUND", "TXN_IN_DOUBT"):
+                await self._resolve_refusal(refusal)
+            else:
+                raise
+
+    async def _resolve_refusal(self, refusal: Error) -> None:
+        """An earlier attempt may have committed in a cluster that was restored since, or an operator stopped it."""
+        try:
+            resolved = await self._transport.post("transaction/resolve", xid=self.xid)
+        except (Error, OutcomeUnknown) as error:
+            raise OutcomeUnknown(f"{refusal}; then {error}", self.xid) from error
+        self.state = State(self.xid, resolved["status"])
+        if resolved["decision"] == "ROLLBACK" and not resolved["presumed"]:
+            raise refusal
+        if resolved["decision"] != "COMMIT":
+            raise OutcomeUnknown(str(refusal), self.xid)
+
+    async def _commit_branches(self) -> bool:
+        """Return whether all have committed.  The leader commits the others."""
+        deadline = time.monotonic() + FINISH_MS / 1000
+        if self._has_nested and self._commit_order.must_await_requests():
+            state = await await_descendants(self._transport, self.state, deadline)
+            self.state, self._has_nested = state, state is self.state
+        committed = True
+        for branch, _, local in self._committers:
+            try:
+                await local.commit()
+            except Exception as error:
+                write = log.info if read_error_code(error) == UNDEFINED_OBJECT else log.warning  # it was faster
+                write("the commit of branch %r of %r is left to the leader: %s", branch, self.xid, error)
+                committed = False
+        return committed
+
+    async def _roll_back(self, cause: BaseException, wait: float) -> None:
+        try:
+            await self._undo(cause, wait)
+        except asyncio.CancelledError as cancellation:  # which anyio's shield does not stop
+            if self.state.status == "ACTIVE":  # its locks would last until the deadline
+                await self._undo(cancellation, 0)
+            raise
+
+    def _describe_loss(self) -> str:
+        losses = "; ".join(f"at {resource}, {local.loss}" for _, resource, local in self._members if local.loss)
+        return losses and f"{losses}: only the entire transaction can be repeated"
+
+    def _explain_failure(self, cause: BaseException) -> None:
+        for message in self._scope.failure_warnings:
+            warn_once(message)
+        if loss := self._describe_loss():
+            add_note(cause, loss)
+        if isinstance(cause, Error):
+            if cause.code == "TXN_DECIDED" and self._get_remaining_ms() == 1 and "timeout" not in cause.message:
+                cause.message += ", and its timeout has passed"
+        elif any(isinstance(text, str) and "XAER_RMFAIL" in text for text in cause.args):  # also a framework's wrapper
+            add_note(cause, REFUSED_IN_BRANCH)
+        elif self._members and self._get_remaining_ms() == 1 and isinstance(cause, Exception):
+            add_note(cause, TIMED_OUT)
+            if len({member.resource for member in self._members}) < len(self._members):
+                add_note(cause, JOINED_TWICE)
+
+    async def _undo(self, cause: BaseException, wait: float) -> None:
+        self._scope.has_failed = True
+        self._explain_failure(cause)
+        for member in self._members:
+            self._scope.abandoned += member.local.list_handles()
+        try:
+            for _, resource, local in self._members:
+                await local.rollback()
+                if local.database.has_kept_writes:
+                    self._scope.tolerate_write(KEPT.format(resource))
+        finally:
+            await self._release()
+        has_open_steps = wait > 0 and isinstance(cause, Exception) and self._owns_steps()
+        wait = wait if isinstance(cause, Exception) and not self._may_block_callbacks() else 0
+        if (failure := self._scope.failure) and isinstance(cause, Exception) and not isinstance(cause, Error):
+            add_note(cause, f"transaction {self.xid} could not commit: {failure}")  # as after raise_for_status()
+        doubt = self._get_doubt()
+        # Only the type: the text of an exception may contain business data.
+        has_awaited_children = await self._request_rollback(doubt, type(cause).__name__, wait)
+        if self._may_block_callbacks() and isinstance(cause, Exception):
+            has_open_steps &= not await self._finish_steps_here()
+        if not doubt and (remainder := self._describe_remainder(has_awaited_children, has_open_steps)):
+            last_error = await fetch_last_error(self._transport, self.xid) if has_open_steps else ""
+            log.warning("transaction %r is rolled back, but %s", self.xid, remainder + last_error)
+            if self.state.outcome and self._scope.is_strict and isinstance(cause, Error):  # which promises a rollback
+                raise self._record_escape(remainder) from cause
+            add_note(cause, f"transaction {self.xid} is rolled back, but {remainder}")
+        if doubt and not self._escape and isinstance(cause, Exception):
+            if (
+                self._scope.is_strict
+                and not self._scope.is_write_tolerated
+                and (isinstance(cause, Error) or not self.state.outcome)
+            ):
+                raise self._record_escape(doubt) from cause
+            # The write may be deliberate, so the application gets the exception that it expects.
+            add_note(cause, f"transaction {self.xid} is rolled back, but {doubt}")
+
+    async def _request_rollback(self, doubt: str, reason: str, wait: float) -> bool:
+        """Return whether it has waited for nested transactions, which may be of the mode AT."""
+        undoes_later = self._mode != "XA" or self._has_children or bool(self._steps)  # XA has undone its work by now
+        first_wait, path = wait if undoes_later else 0, "transaction/rollback"
+        if doubt and (state := await report_heuristic(self._transport, self.xid, doubt, first_wait)):
+            self.state = state
+        elif response := await post_report(self._transport, path, first_wait, xid=self.xid, reason=reason):
+            self.state = parse_state(response)
+            if wait and response.get("nestedCount") and self.state.status != "ROLLED_BACK":
+                if not undoes_later:  # those of parent=
+                    self.state = await report(self._transport, path, wait, xid=self.xid, reason=reason) or self.state
+                return True
+        return False
+
+    def _describe_remainder(self, has_awaited_children: bool, has_open_steps: bool) -> str:
+        """What the cluster reports of a rollback that is not complete."""
+        if self.state.outcome:
+            return f"it has the outcome {self.state.outcome}, so a part of its work may have stayed"
+        if self.state.status == "ROLLED_BACK":
+            return ""
+        if self._needs_restoring:
+            return "the cluster has not restored the rows of its branches yet"
+        if has_open_steps:
+            return "its steps have not been compensated yet, so do not save their rows from what you read now"
+        return "the cluster has not undone its nested transactions yet" if has_awaited_children else ""
+
+    async def _release(self) -> None:
+        self._is_open = False
+        async with contextlib.AsyncExitStack() as stack:  # a cancellation must not skip a connection
+            while self._members:
+                self._released.append(self._members.pop().local)
+                stack.push_async_callback(self._released[-1].release)
+
+    async def _conclude(self) -> None:
+        async with contextlib.AsyncExitStack() as stack:  # a hook that fails must not skip the other frameworks
+            for local in self._released:
+                stack.push_async_callback(local.conclude, self._has_committed())
+
+    def _describe_hooks(self) -> PendingHooks:
+        seconds = (self._get_remaining_ms() or 0) / 1000 + HOOK_WAIT_SECONDS + TREE_WAIT_SECONDS
+        return PendingHooks(self._guard_table, self.xid, seconds)
+
+    def _run_late_hooks(self) -> None:
+        """In a thread of its own, after the vote.  Once the status is COMMITTED, other connections see the rows."""
+        current.set(Surroundings(False, Surroundings.OF_HOOK))  # a refusal would lose the write, and stop nothing
+        current_handler.set(None)
+        is_blocking.set(False)
+        state, limit = self.state, (self._deadline or time.monotonic()) + HOOK_WAIT_SECONDS
+        state = run(await_end(self._transport, state, limit, "PREPARING"))
+        if state.status == "COMMITTED" and not state.outcome:
+            if not run(await_outermost(self._transport, self.xid, time.monotonic() + TREE_WAIT_SECONDS)):
+                log.warning("the hooks of %r run although other parts of the transaction are committing", self.xid)
+            for run_hooks in self._late_hooks:
+                run_hooks()
+        elif state.status != "ROLLED_BACK":
+            log.error("the hooks of %r do not run, because it is %s", self.xid, state.outcome or state.status)
+
+    def _has_work(self) -> bool:
+        members = [*self._released, *(member.local for member in self._members)]
+        return has_work(self._scope) or any(local.driver_writes for local in members)
+
+    def _count_writes(self) -> int:
+        return sum(local.usage.writes for _, _, local in self._members if local.usage is not None)
+
+    async def _report_interruption(self, error: BaseException) -> None:
+        """A cancellation or the exception of a signal handler or hook has met the commit, which may have arrived."""
+        if self.state.status not in COMMITTED:  # or the branches would keep their locks until the deadline
+            with shield(), contextlib.suppress(Exception):
+                self.state = parse_state(await self._transport.post("transaction/rollback", xid=self.xid))
+        if self.state.status not in ROLLBACKS:
+            self._note_interruption(error)
+
+    def _note_interruption(self, error: BaseException) -> None:
+        verb = "has" if self.state.status in COMMITTED else "may have"
+        note_interruption(error, f"transaction {self.xid} {verb} committed")
+
+    def _has_committed(self) -> bool:
+        return self.state.status in COMMITTED and self.state.outcome != "HEURISTIC"
+
+
+class AsyncTransaction(BaseTransaction):
+    """`Transaction` for asyncio."""
+
+    async def join(self, resource: str, connection: object, *, branch: str | None = None) -> None:
+        """Make the work on `connection` a branch at the registered database `resource`, until the block ends."""
+        if self._mode == "TCC":
+            raise ValueError("join() needs the mode XA or AT")
+        if is_connector(connection):
+            raise TypeError("join() takes a connection, not a function that opens one")
+        if self._outer is not None and self._outer._has_member(connection):
+            return
+        is_xa = self._mode == "XA"
+        try:
+            local = await open_local(connection, self._deadline)
+        except BaseException as error:
+            if not isinstance(error, TypeError | ValueError):  # after a refused argument, the caller may pass another
+                self._incomplete += 1
+            raise
+        try:
+            if not local.database.KINDS:
+                raise TypeError("SQLite cannot be a branch of XA or AT")
+            payload = {"guard": self._guard_table} if is_xa else None
+            registered = await self._register(branch, resource=resource, payload=payload)
+        except BaseException:
+            await local.release()
+            raise
+        self._members.append(Member(registered["branch"], resource, local))
+        self._scope.connections.append(local.database.connection)
+        branch_owners[self.xid] = self
+        locks = self._commit_order.add_branch(resource, not local.database.HAS_SETTINGS, local.has_snapshot())
+        await check_kind(self._transport, resource, local.database)
+        with outside():  # the framework's record of a branch ends with a rollback, which undoes nothing
+            await local.begin(is_fenced=True, prepared_id=registered["preparedId"] if is_xa else "")
+        if is_xa:
+            local.xa_branch = self._make_call(registered["branch"], "prepare")
+        else:
+            await local.database.enter_at(registered["preparedId"])
+            local.parent, local.is_at_branch = self._make_call(registered["branch"], "try"), True
+        await local.database.mark()
+        local.markers = Markers(local.database, local.owner, resource, self._guard_table, self._scope)
+        self._tables.watch(local, resource).locks = locks
+        if self._scope.is_pedantic and not self._scope.is_joined:  # it costs a query for each updated object
+            local.watch_overwrites(Overwrites(await list_views(local), LOST_IN_TRANSACTION))
+        local.count_driver_writes()
+        local.is_working = True
+        self._incomplete -= 1
+
+    async def register(
+        self, /, confirm_url: str, cancel_url: str, payload: object = None, *, branch: str | None = None, **fields: Any
+    ) -> dict[str, str]:
+        """Register a TCC branch, and return the headers with which the application must then call its try."""
+        urls = {"confirm_url": confirm_url, "cancel_url": cancel_url}
+        check_urls(fields, **urls)
+        registered = await self._register(branch, payload=payload, **urls, **fields)
+        self._incomplete -= 1
+        if (scope := current.get()) is not None and scope.tx is self:
+            await record_call(scope, "request", "the try of a registered branch")
+        return TryHeaders(format_headers(self._make_call(registered["branch"], "try")))
+
+    async def lock(self, resource: str, *, shared: bool = False, wait: float = 0) -> int:
+        """Hold a lock until the transaction ends, and return its fencing token.  FROZEN after `wait` seconds."""
+        self._check_open()
+        for member in self._members:
+            if member.local.usage is not None:
+                member.local.usage.note_lock()
+        mode, poll = "shared" if shared else "exclusive", Poll(math.inf)
+        lock = await post_undecided(
+            self._transport, "freeze", xid=self.xid, resource=resource, mode=mode, wait_ms=int(1000 * wait)
+        )
+        while lock["status"] == "WAITING" or lock["waitingFor"]:  # the cluster ends the wait
+            await poll.pause()
+            lock = await self._transport.request("GET", f"freeze/{quote(self.xid)}/{quote(resource)}", {})
+        if lock["status"] == "NONE":
+            raise Error("TXN_DECIDED", f"transaction {self.xid} stopped waiting for {resource}")
+        if lock["status"] != "GRANTED" or lock["mode"] not in (mode, "exclusive"):
+            raise Error("FROZEN", f"{resource} was not granted within {wait} s")
+        return int(lock["token"])
+
+
+class Transaction(BaseTransaction):
+    """An open global transaction; see `Client.transaction()`."""
+
+    join = make_blocking(AsyncTransaction.join)
+    register = make_blocking(AsyncTransaction.register)
+    lock = make_blocking(AsyncTransaction.lock)
