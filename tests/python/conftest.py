@@ -7,22 +7,9 @@ import servers
 from processes import until
 
 import assent
-from assent._base import handler_scope as _handler_scope
 from assent._databases import rows as _rows
-from assent._diagnostics import call_notes as _call_notes, unseen_writes as _unseen_writes
 
 _rows.CHECK_SECONDS = float("inf")  # some tests count statements
-
-
-@pytest.fixture(autouse=True)
-def forget_outside_tables():
-    """Each test stands for another program."""
-    _unseen_writes.outside_tables.clear()
-    _call_notes.recorded.clear()
-    _unseen_writes.expiries.clear()
-    _unseen_writes.rechecks.clear()
-    _unseen_writes.trigger_checks.clear()
-    _handler_scope.get_view.cache_clear()
 
 
 @pytest.fixture(scope="session")

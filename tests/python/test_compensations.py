@@ -13,7 +13,6 @@ from test_guard import UNSIGNED, make_request
 from test_steps import for_kinds
 
 import assent
-from assent._diagnostics import call_sites as _call_sites
 from assent._base.blocking import run
 from assent._steps.checks import Trial
 

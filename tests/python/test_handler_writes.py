@@ -33,7 +33,6 @@ import assent
 import assent.django
 import assent.fastapi
 import assent.flask
-from assent._base import handler_scope as _handler_scope
 from assent._diagnostics import unseen_writes as _unseen_writes
 from assent._participants import guarded_block as _guarded_block, held_blocks as _held_blocks
 from assent._base.blocking import run

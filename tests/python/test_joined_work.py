@@ -34,7 +34,7 @@ import assent
 import assent.fastapi
 from assent._base import scope as _scope
 from assent._databases import sql_text as _sql_text
-from assent._diagnostics import django_caches as _django_caches, unseen_writes as _unseen_writes
+from assent._diagnostics import unseen_writes as _unseen_writes
 
 caller, client = test_joined_requests.caller, test_joined_requests.client
 no_atomic_requests, service = test_joined_requests.no_atomic_requests, test_joined_requests.service

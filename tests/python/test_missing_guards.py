@@ -35,9 +35,8 @@ import assent.fastapi
 import assent.flask
 import assent.httpx
 import assent.requests
-from assent._diagnostics import call_sites as _call_sites
 from assent._participants import guard as _guard
-from assent._base.handler_scope import HandlerScope
+from assent._base.scope import HandlerScope
 
 
 @pytest.fixture

@@ -22,7 +22,6 @@ from test_steps import finish, for_kinds
 
 import assent
 from assent._base import handler as _handler
-from assent._diagnostics import call_notes as _call_notes, step_audit as _step_audit
 from assent._base.blocking import run
 
 caller, client, service = test_joined_requests.caller, test_joined_requests.client, test_joined_requests.service

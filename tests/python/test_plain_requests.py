@@ -19,7 +19,6 @@ from test_propagation import KEY
 import assent
 import assent.httpx
 import assent.requests
-from assent._diagnostics import plain_requests as _plain_requests
 from assent._base.blocking import run
 from assent._steps.checks import Trial
 

@@ -25,7 +25,6 @@ import assent
 import assent.django
 import assent.fastapi
 import assent.testing
-from assent._diagnostics import step_audit as _step_audit
 from assent._integrations.sqlalchemy import local as _sqlalchemy
 from assent._base.blocking import run
 from assent._steps.checks import Trial

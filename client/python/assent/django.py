@@ -5,17 +5,14 @@ import functools
 import importlib
 import inspect
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeVar, cast
 
 from asgiref.sync import iscoroutinefunction, markcoroutinefunction
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
-from django.core.handlers.asgi import ASGIHandler
 from django.core.handlers.base import BaseHandler
-from django.core.handlers.wsgi import WSGIHandler
 from django.db import connections, transaction
-from django.forms import BaseForm
 from django.http import HttpRequest, HttpResponse
 from django.utils.module_loading import import_string
 from django.views.decorators.csrf import csrf_exempt
@@ -24,26 +21,18 @@ from django.views.generic.edit import BaseDeleteView, FormMixin
 from . import Client, Refused, Request, Transaction
 from ._base.blocking import run
 from ._base.call import read_asgi_target, read_wsgi_target
-from ._base.handler import FinalResponse, Handler, wrap_view
-from ._base.handler_scope import HandlerScope, get_handler_scope, watch_asgi_call, watch_call, watch_wsgi_call
-from ._base.scope import (
-    LEVELS,
-    Scope,
-    Strict,
-    Surroundings,
-    background,
-    check_strict,
-    current,
-    enter_scope,
-    install_hooks,
-)
+from ._base.handler import Handler, wrap_view
+from ._base.inspection import Strict, check_strict, report_event
+from ._base.keys import read_keys
+from ._base.methods import read_signature
+from ._base.response import FinalResponse
+from ._base.scope import Scope, current, enter_handler_scope, enter_scope, get_handler_scope
 from ._databases.hook_threads import watch_shutdown
-from ._diagnostics.django_caches import watch_caches
-from ._diagnostics.unseen_writes import Policy, check_policy
+from ._databases.tables import Policy, check_policy
 from ._integrations.django.hooks import replace_method
+from ._integrations.django.steps import DjangoAlias
 from ._services.joined import JoinedRequest, Stack, record_exception
-from ._services.propagation import NO_TRANSACTION, REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths, read_keys
-from ._steps.databases import DjangoAlias
+from ._services.propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths
 from ._steps.steps import PATH, Steps
 
 __all__ = ["JoinMiddleware", "participant", "read_request", "saga_step", "tcc_step"]
@@ -87,12 +76,6 @@ def _wrap_any_view(original: Callable[..., Any], handler: Any, view: Any) -> Any
     return markcoroutinefunction(call) if iscoroutinefunction(atomic_view) else call
 
 
-def _close_response(scope: HandlerScope, close: Callable[[], None]) -> None:
-    scope.note_response()
-    with watch_call(scope):
-        close()
-
-
 def _check_response(request: HttpRequest, response: Any) -> Any:
     if (final := request.META.get(FinalResponse.KEY)) and final.must_fail(*_describe_response(response)):
         response.status_code = 500
@@ -100,44 +83,25 @@ def _check_response(request: HttpRequest, response: Any) -> Any:
     if final and response.streaming:
         watch = final.watch_async_stream if response.is_async else final.watch_stream
         response.streaming_content = watch(response.status_code, response.streaming_content)
-    if "HTTP_ASSENT_TRANSACTION" in request.META:  # close() sends the signal request_finished
-        response.close = _watch_surroundings(request)(response.close)
-    elif scope := get_handler_scope():
-        scope.check_status(response.status_code)
-        response.close = functools.partial(_close_response, scope, response.close)
     return response
 
 
-@contextlib.contextmanager
-def _watch_surroundings(request: HttpRequest) -> Iterator[None]:
-    if "HTTP_ASSENT_TRANSACTION" not in request.META:
-        with watch_wsgi_call(request.META):  # Django's test client bypasses the handlers of WSGI and ASGI
-            yield
-        return
-    refuses_all = getattr(settings, "ASSENT_STRICT", False) in LEVELS
-    with contextlib.closing(Surroundings(refuses_all)) as scope, enter_scope(scope):
-        yield
+def _enter_call(request: HttpRequest) -> contextlib.AbstractContextManager[None]:
+    return (
+        enter_handler_scope()
+        if "HTTP_ASSENT_OP" in request.META and "HTTP_ASSENT_TRANSACTION" not in request.META
+        else contextlib.nullcontext()
+    )
 
 
 def _get_response(original: Callable[..., Any], handler: Any, request: HttpRequest) -> Any:
-    with _watch_surroundings(request):
+    with _enter_call(request):
         return _check_response(request, original(handler, request))
 
 
 async def _get_response_async(original: Callable[..., Any], handler: Any, request: HttpRequest) -> Any:
-    with _watch_surroundings(request):
+    with _enter_call(request):
         return _check_response(request, await original(handler, request))
-
-
-def _serve_wsgi(original: Callable[..., Any], handler: Any, environ: Any, start_response: Any) -> Any:
-    """The signal request_started precedes get_response()."""
-    with watch_wsgi_call(environ):
-        return original(handler, environ, start_response)
-
-
-async def _serve_asgi(original: Callable[..., Any], handler: Any, scope: Any, receive: Any, send: Any) -> None:
-    with watch_asgi_call(scope):
-        await original(handler, scope, receive, send)
 
 
 def _mark_success(form_valid: Callable[..., Any], *args: Any, **options: Any) -> Any:
@@ -146,27 +110,18 @@ def _mark_success(form_valid: Callable[..., Any], *args: Any, **options: Any) ->
     return response
 
 
-def _add_form_error(add_error: Callable[..., None], *args: Any, **options: Any) -> None:
-    if (scope := current.get()) is not None:
-        scope.has_invalid_form = True
-    add_error(*args, **options)
-
-
 def _process_exception(original: Callable[..., Any], handler: Any, exception: Exception, request: HttpRequest) -> Any:
     record_exception(exception)
     return original(handler, exception, request)
 
 
-install_hooks("._integrations.django.overwrites")  # a participant may load objects before its first block
-replace_method(WSGIHandler, "__call__", _serve_wsgi)
-replace_method(ASGIHandler, "handle", _serve_asgi)
 replace_method(BaseHandler, "make_view_atomic", _wrap_any_view)
 replace_method(BaseHandler, "get_response", _get_response)
 replace_method(BaseHandler, "get_response_async", _get_response_async)
 replace_method(BaseHandler, "process_exception_by_middleware", _process_exception)
-replace_method(BaseForm, "add_error", _add_form_error)
 replace_method(FormMixin, "form_valid", _mark_success)
 replace_method(BaseDeleteView, "form_valid", _mark_success)
+report_event("import")
 
 
 def _refuse(message: str, status: int) -> HttpResponse:
@@ -181,7 +136,7 @@ def participant(view: Callable[..., Any]) -> Callable[..., Any]:
     """
     if inspect.iscoroutinefunction(view):
         raise TypeError("a participant's view must be synchronous, as Django's transactions are")
-    if next(iter(inspect.signature(view, follow_wrapped=False).parameters), "") == "self":
+    if next(iter(read_signature(view, follow_wrapped=False).parameters), "") == "self":
         raise TypeError("participant decorates a function: in a class-based view, use assent.django.read_request()")
     deciding_view = wrap_view(view, lambda: Handler(_describe_response))
 
@@ -279,8 +234,8 @@ class JoinMiddleware:
 
     The setting ASSENT_DATABASES maps the names of registered databases to aliases.  ASSENT_CLIENT and
     ASSENT_PROPAGATION_KEY are optional, and replace the environment variables.  ASSENT_REQUIRED lists the paths that
-    refuse a request without a transaction.  ASSENT_STRICT refuses a write by a thread that lacks the request's context.
-    With "all" or "pedantic", it also refuses work that otherwise causes a warning.
+    refuse a request without a transaction.  ASSENT_STRICT refuses a request that has lost a part of its work,
+    and with "all" or "pedantic" adds the diagnostics.
     ASSENT_STEPS lists the modules that declare steps, whose callbacks it serves at ASSENT_SERVICE_URL.
     ASSENT_UNSEEN_WRITES is "warn", "refuse" or "allow", for work that may miss a write.
     """
@@ -300,8 +255,6 @@ class JoinMiddleware:
         # A joined request keeps one connection, and its step may need another of the same pool.
         sizes = [size for alias in aliases.values() if self._steps is not None and (size := _count_pooled(alias))]
         self._admission = threading.Semaphore(max(1, min(sizes) - 1)) if sizes else None
-        watch_caches()
-        watch_shutdown()
         self._unseen_writes: Policy = _read_setting("ASSENT_UNSEEN_WRITES", "warn", check_policy)
         self._required = _read_setting("ASSENT_REQUIRED", None, RequiredPaths)
         self._keys = read_keys(getattr(settings, "ASSENT_PROPAGATION_KEY", None))
@@ -321,7 +274,8 @@ class JoinMiddleware:
     def _serve(self, request: HttpRequest) -> Any:
         is_required = self._required.match(request.path_info, request.META.get("SCRIPT_NAME", ""))
         if TRANSACTION_HEADER in request.headers:
-            watch_shutdown()  # the program may have imported uvicorn after it built the application
+            if self._aliases:  # the program may have imported uvicorn after it built the application
+                watch_shutdown()
             is_admitted = self._admission is not None and self._admission.acquire(timeout=ADMISSION_SECONDS)
             try:
                 return self._serve_joined(request, is_required)
@@ -332,21 +286,11 @@ class JoinMiddleware:
             response = _refuse(refusal := self._required.report_refusal(request.headers), 400)
             response[REFUSAL_HEADER] = refusal
             return response
-        response = self._get_response(request)
-        has_succeeded = response.status_code < 400
-        if has_succeeded and self._aliases and self._required.expects_entry(request.method, request.headers):
-            self._report_unlisted(NO_TRANSACTION, request)
-        return response
-
-    def _report_unlisted(self, warning: str, request: HttpRequest) -> None:
-        found, path = request.resolver_match, request.path_info
-        if found is not None and not self._required.match(path, request.META.get("SCRIPT_NAME", ""), or_optional=True):
-            values = *found.args, *found.captured_kwargs.values()
-            self._required.report_unlisted(warning, request.method, path, found.route, values)
+        return self._get_response(request)
 
     def _serve_joined(self, request: HttpRequest, is_required: bool) -> Any:
         joined = JoinedRequest(
-            self._client, self._keys, _convert_request(request, b""), self._unseen_writes, self._is_strict
+            self._client, self._keys, _convert_request(request, b""), self._unseen_writes, self._is_strict, is_required
         )
         try:
             run(joined.begin(self._join, self._steps is not None and not self._aliases))
@@ -356,9 +300,7 @@ class JoinMiddleware:
                     response.streaming_content = list(response)
                 route = "" if request.resolver_match is None else f"/{request.resolver_match.route}"
                 status = 303 if response.status_code == 302 and hasattr(response, SUCCESS) else response.status_code
-                run(joined.finish(status, response.get("Location", ""), route, is_required))
-                if joined.unlisted_warning:
-                    self._report_unlisted(joined.unlisted_warning, request)
+                run(joined.finish(status, response.get("Location", ""), route))
             except BaseException as error:
                 if not (isinstance(error, Refused) and joined.headers):  # or it has ended
                     run(joined.roll_back(error))
@@ -372,4 +314,3 @@ class JoinMiddleware:
     async def _join(self, tx: Transaction, before: Stack, after: Stack) -> None:
         for resource, alias in sorted(self._aliases.items()):
             tx.join(resource, alias)
-            after.enter_context(background.watch(alias))

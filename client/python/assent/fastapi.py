@@ -14,12 +14,10 @@ import fastapi.routing
 from starlette.types import Message, Receive, Scope, Send
 
 from . import Refused, Request
-from ._base.handler import FinalResponse, Handler, current_handler, wrap_view
-from ._base.handler_scope import get_handler_scope
+from ._base.handler import Handler, current_handler, wrap_view
 from ._base.methods import replace_method
-from ._base.scope import LEVELS, current
-from ._diagnostics.early_effects import run_tasks
-from ._diagnostics.error_responses import check_returned_error
+from ._base.response import FinalResponse
+from ._base.scope import current, get_handler_scope
 from ._integrations.asgi import JoinMiddleware, replace_call, serve_alone
 from ._integrations.asgi import read_request as _convert_request
 from ._services.propagation import REFUSAL_HEADER
@@ -53,15 +51,8 @@ async def _check_response(call: Callable[..., Any], app: Any, scope: Scope, rece
     final = scope.setdefault(FinalResponse.KEY, FinalResponse())
     serve = functools.partial(call, app)
     if scope["type"] == "http" and current.get() is None:
-        options = (one.kwargs for one in app.user_middleware if one.cls is JoinMiddleware)
-        serve = functools.partial(serve_alone, serve, refuses_all=any(one.get("strict") in LEVELS for one in options))
+        serve = functools.partial(serve_alone, serve)
     await serve(scope, receive, send_checked if is_outermost else send)
-
-
-async def _check_result(serialize: Callable[..., Any], *args: Any, **options: Any) -> Any:
-    """FastAPI sends whatever a handler returns with the route's status, unless it is a `Response`."""
-    check_returned_error(options.get("response_content"))
-    return await serialize(*args, **options)
 
 
 async def _note_template(solve: Callable[..., Any], **options: Any) -> Any:
@@ -83,8 +74,6 @@ async def _run_with_handler(run: Callable[..., Any], *, dependant: Any, **option
 replace_call(fastapi.FastAPI, _check_response)
 replace_method(fastapi.routing, "solve_dependencies", _note_template)
 replace_method(fastapi.routing, "run_endpoint_function", _run_with_handler)
-replace_method(fastapi.routing, "serialize_response", _check_result)
-replace_method(fastapi.BackgroundTasks, "__call__", run_tasks)  # which does not call Starlette's method
 
 
 def _check_committed(request: Request, kind: type[BaseException] | None, *exception: object) -> None:

@@ -9,10 +9,10 @@ import flask
 
 from . import Refused, Request
 from ._base.call import read_wsgi_target
-from ._base.handler import FinalResponse, Handler, wrap_view
-from ._base.handler_scope import get_handler_scope, watch_wsgi_call
-from ._base.methods import replace_method
-from ._diagnostics.error_responses import read_status
+from ._base.handler import Handler, wrap_view
+from ._base.inspection import report_event
+from ._base.methods import read_signature, replace_method
+from ._base.response import FinalResponse, read_status
 from ._services.propagation import REFUSAL_HEADER
 
 __all__ = ["participant", "read_request"]
@@ -40,16 +40,6 @@ def _describe_response(result: Any) -> tuple[int, object]:
     return status, body.encode() if isinstance(body, str) else body
 
 
-def _watch_request(call: Callable[..., Any], app: flask.Flask, environ: dict[str, Any], start_response: Any) -> Any:
-    def start_checked(status: str, *args: Any, **options: Any) -> Any:
-        if scope := get_handler_scope():
-            scope.check_status(int(status[:3]))
-        return start_response(status, *args, **options)
-
-    with watch_wsgi_call(environ):
-        return call(app, environ, start_checked if get_handler_scope() else start_response)
-
-
 def _dispatch_with_handler(original: Callable[..., Any], app: flask.Flask, *args: Any) -> Any:
     """A view without `participant` also decides its commit."""
     dispatch = functools.partial(original, app, *args)
@@ -67,17 +57,17 @@ def _check_response(finalize: Callable[..., Any], app: flask.Flask, *args: Any, 
     return response
 
 
-replace_method(flask.Flask, "__call__", _watch_request)
 replace_method(flask.Flask, "dispatch_request", _dispatch_with_handler)
 replace_method(flask.Flask, "finalize_request", _check_response)
+report_event("import")
 
 
 def _find_request_position(view: Callable[..., Any]) -> int | None:
     """The index of the argument that is the request, or None if the view takes no positional one."""
     kinds = (inspect.Parameter.KEYWORD_ONLY, inspect.Parameter.VAR_KEYWORD)
-    if all(one.kind in kinds for one in inspect.signature(view, follow_wrapped=False).parameters.values()):
+    if all(one.kind in kinds for one in read_signature(view, follow_wrapped=False).parameters.values()):
         return None
-    return int(next(iter(inspect.signature(view).parameters), "") == "self")
+    return int(next(iter(read_signature(view).parameters), "") == "self")
 
 
 def participant(view: Callable[..., Any]) -> Callable[..., Any]:

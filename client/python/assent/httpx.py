@@ -8,10 +8,8 @@ from typing import Any, TypeVar
 import httpx
 
 from ._base.blocking import call_application, resolve, run
-from ._base.methods import replace_method
-from ._diagnostics.plain_requests import send_intercepted
-from ._services.outgoing import Message, ServiceCall, Services, check_unjoined, decode_body
-from ._services.propagation import Key
+from ._base.keys import Key
+from ._services.outgoing import Message, ServiceCall, Services
 
 __all__ = ["intercept"]
 
@@ -21,7 +19,6 @@ C = TypeVar("C", httpx.Client, httpx.AsyncClient)
 _SEND_ONE = "_send_single_request"
 if not hasattr(httpx.Client, _SEND_ONE) or not hasattr(httpx.AsyncClient, _SEND_ONE):
     raise ImportError(f"assent does not support httpx {httpx.__version__}: Client.{_SEND_ONE} is missing")
-replace_method(httpx.Response, "json", decode_body)
 
 
 class _WatchedStream(httpx.SyncByteStream, httpx.AsyncByteStream):
@@ -60,15 +57,13 @@ def intercept(client: C, services: Sequence[str] | str | None = None, *, key: Ke
     def wrap(forward: Any, begin: Callable[[Message], Coroutine[Any, Any, ServiceCall | None]]) -> Any:
         async def send_request(request: httpx.Request, **options: Any) -> Any:
             call, send = await begin(_describe(request)), functools.partial(forward, request, **options)
-            with call or contextlib.nullcontext(), send_intercepted():
+            with call or contextlib.nullcontext():
                 response = await resolve(call_application(send))
                 error = call and await call.check(response.status_code, response.headers)
             if error:
                 await resolve(response.aclose() if is_async else response.close())
                 raise error
-            if call is None:
-                check_unjoined(response.headers)
-            elif options.get("stream"):
+            if call is not None and options.get("stream"):
                 response.stream = _WatchedStream(call, response.stream)
             return response
 

@@ -8,17 +8,12 @@ import httpx
 import requests
 
 from ._base.blocking import run
-from ._base.methods import replace_method
-from ._base.scope import warn_once
-from ._diagnostics.plain_requests import send_intercepted
-from ._services.outgoing import Message, ServiceCall, Services, check_unjoined, decode_body
-from ._services.propagation import Key
+from ._base.keys import Key
+from ._services.outgoing import Message, ServiceCall, Services
 
 __all__ = ["intercept"]
 
 S = TypeVar("S", bound=requests.Session)
-
-replace_method(requests.Response, "json", decode_body)
 
 
 def _describe(request: Any) -> Message:
@@ -63,11 +58,9 @@ def intercept(session: S, services: Sequence[str] | str, *, key: Key | None = No
     """
     listed, forward = Services(session, services, key), session.send
 
-    @send_intercepted()
     def send(request: Any, **options: Any) -> requests.Response:
         if (call := run(listed.begin_call(_describe(request)))) is None:
-            check_unjoined((response := forward(request, **options)).headers)
-            return response
+            return forward(request, **options)
         # This hook comes first, because the others and the redirects may send further requests.
         hooks = [hook for hook in request.hooks["response"] if getattr(hook, "func", None) is not _check]
         request.hooks = {**request.hooks, "response": [functools.partial(_check, listed, call), *hooks]}
@@ -77,9 +70,5 @@ def intercept(session: S, services: Sequence[str] | str, *, key: Key | None = No
             vars(response)["iter_content"] = functools.partial(_read_body, call, response.iter_content)
         return response
 
-    def read_state() -> object:
-        warn_once("a copy of an intercepted session is not intercepted: call intercept() for the copy too")
-        return type(session).__getstate__(session)
-
-    vars(session).update(send=send, __getstate__=read_state)
+    vars(session)["send"] = send
     return session

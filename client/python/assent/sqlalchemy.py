@@ -9,16 +9,14 @@ from sqlalchemy import Engine, event, exc, util
 from sqlalchemy.orm import Session, SessionTransaction, make_transient
 
 from . import AsyncTransaction, Transaction
-from ._base.scope import REMEDY, Block, log, report_doubt, warn_once
-from ._base.single_use import note_use
-from ._databases.savepoints import has_changes
+from ._base.inspection import report_event
+from ._base.scope import log
 from ._errors import OutcomeUnknown, add_note, wrap_hook_errors
 from ._integrations.sqlalchemy.internals import (
     JOINED,
     Connect,
     DeferredHooks,
     call_after_commit,
-    check_factories,
     has_after_commit,
     intercept_connect,
 )
@@ -30,10 +28,6 @@ if TYPE_CHECKING:  # the import needs greenlet
 __all__ = ["begin", "begin_async"]
 
 E = TypeVar("E")
-OVERRULED = (
-    "the get_bind() of a session's class sends a statement to another database than `binds` names: make them agree, "
-    "in Flask-SQLAlchemy with __bind_key__"
-)
 UNBOUND = (
     "the session of a global transaction has no default engine: list the class or table in `binds`, or choose the "
     "database of a text() with bind_arguments={'mapper': Class}"
@@ -41,10 +35,6 @@ UNBOUND = (
 ENDED = (
     "This Connection is closed: the session of a global transaction is used after its block.  Load the objects in the "
     "block, or add them to a new session"
-)
-LOST_COMMIT = (
-    "an exception follows the commit() of a global transaction's session.  That commit() has not kept its work, "
-    f"because only the end of the block commits: write the record of a failure after the block, {REMEDY}"
 )
 
 
@@ -57,8 +47,6 @@ def _list_engines(binds: Mapping[Any, tuple[str, E]]) -> list[tuple[str, E]]:
 
 
 def _open_session(factory: Any, default: Any, binds: Mapping[Any, Any], connections: Any, options: Any) -> Any:
-    for _, engine in binds.values() if factory is None else ():
-        check_factories(engine, "pass it to assent.sqlalchemy.begin() as `factory`")
     bound = {key: connections[bind] for key, bind in binds.items()}
     options = {"bind": None, "expire_on_commit": False} | options
     session = (factory or default)(binds=bound, join_transaction_mode="create_savepoint", **options)
@@ -84,14 +72,11 @@ def _replace_engines(session: Session, connections: Iterable[Any]) -> None:
     get_bind, joined = session.get_bind, {one.engine: one for one in connections}
 
     def find_connection(*args: Any, **options: Any) -> Any:
-        found = joined.get(bind := get_bind(*args, **options), bind)
-        with contextlib.suppress(exc.UnboundExecutionError, TypeError):  # it may have parameters of its own
-            if found in joined.values() and Session.get_bind(session, *args, **options).engine is not found.engine:
-                report_doubt(OVERRULED)
-        return found
+        return joined.get(bind := get_bind(*args, **options), bind)
 
     if type(session).get_bind is not Session.get_bind:
         vars(session)["get_bind"] = find_connection
+        report_event("session", session, list(joined.values()))
 
 
 class _Failure:
@@ -131,22 +116,11 @@ class _Failure:
 
 
 @contextlib.contextmanager
-def _watch_commits(hooks: DeferredHooks, block: Block) -> Iterator[None]:
-    """If more work has followed a commit, the application presumably wants the rollback of both."""
-    effects, position = block.effects[-1], -1
-
-    def note_commit() -> None:
-        nonlocal position
-        position = len(effects)
-
-    hooks.on_commit = note_commit
+def _explain_errors() -> Iterator[None]:
     try:
         yield
-    except Exception as error:
-        if isinstance(error, exc.UnboundExecutionError):
-            add_note(error, UNBOUND)
-        if position == len(effects) and has_changes(block):
-            warn_once(LOST_COMMIT)
+    except exc.UnboundExecutionError as error:
+        add_note(error, UNBOUND)
         raise
 
 
@@ -172,7 +146,6 @@ def begin(
     `commit()` and `rollback()` act on savepoints, and its `after_commit` listeners run once the transaction has
     committed.
     """
-    note_use(transaction)
     hooks = DeferredHooks()
     try:
         with contextlib.ExitStack() as stack:
@@ -186,7 +159,7 @@ def begin(
                 _replace_engines(session, connections.values())
                 failure.watch(session)
                 with hooks.defer(session):
-                    with _watch_commits(hooks, tx._scope):
+                    with _explain_errors():
                         yield session
                     session.commit()
         _run_hooks(session, tx)
@@ -204,7 +177,6 @@ async def begin_async(
     """`begin()` for asyncio."""
     from sqlalchemy.ext.asyncio import AsyncSession
 
-    note_use(transaction)
     hooks = DeferredHooks()
     try:
         async with contextlib.AsyncExitStack() as stack:
@@ -218,7 +190,7 @@ async def begin_async(
                 _replace_engines(session.sync_session, (one.sync_connection for one in connections.values()))
                 failure.watch(session.sync_session)
                 with hooks.defer(session.sync_session):
-                    with _watch_commits(hooks, tx._scope):
+                    with _explain_errors():
                         yield session
                     await session.commit()
         await session.run_sync(_run_hooks, tx)

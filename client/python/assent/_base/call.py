@@ -12,7 +12,7 @@ from typing import Any
 
 from .._errors import Refused
 from . import json as _json
-from .handler import FinalResponse
+from .response import FinalResponse
 
 SIGNED = ("xid", "namespace", "encoding", "branch", "op", "token", "incarnation")
 SIGNATURE_AGE_MS_MAX = 300_000
@@ -53,16 +53,6 @@ class Call:
     def json(self) -> Any:
         """Parse the body, with fractions as `Decimal`.  None if it is empty."""
         return _json.decode(self.body) if self.body else None
-
-
-def read_op(call: Call) -> object:
-    unread_ops.discard(id(call))
-    return vars(call)["op"]
-
-
-# The ids of the calls whose block is open, and has not read `op`.
-unread_ops: set[int] = set()
-Call.op = property(read_op, lambda call, op: vars(call).update(op=op))  # type: ignore[assignment]
 
 
 def read_asgi_target(scope: Mapping[str, Any]) -> str:

@@ -1,10 +1,12 @@
 """A participant's handler, whose response decides whether its guarded block commits.
 
-    handler:  enter --- work --- end of the block --- return 2xx -------------------- commit
-                                        |         '-- return or raise anything else -- roll back
-                                        '-- the connection is needed, or is not ours to keep --- commit
+    the block                                             it commits
+    has written, and ends normally                        at its end; a later refusal leads to the compensation
+    is left by `return`, has written nothing, or          after a response with 2xx, and otherwise it rolls back
+    ends after the response has got an error status
 
-In the last case an unsuccessful response contradicts the commit, and the branch is reported to the guard.
+A block of the second kind commits early if its connection is needed, or is not ours to keep.  An unsuccessful response
+then contradicts the commit, and the branch is reported to the guard.
 """
 
 import asyncio
@@ -12,112 +14,26 @@ import concurrent.futures
 import contextlib
 import contextvars
 import dis
-import enum
 import functools
 import inspect
-import json
 import sys
-from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from types import CodeType
-from typing import Any, Literal, NamedTuple
+from typing import Any, NamedTuple
 
-from .._diagnostics.error_responses import read_status
 from .._errors import Refused, add_note
 from .blocking import identify_caller, is_blocking, run
-from .handler_scope import View, find_handler_scope, watch_call
-from .scope import Block, current, enter_scope, log, warn_once
+from .call import Request
+from .response import FinalResponse, Result, classify_exception, classify_response
+from .scope import Block, current, enter_handler_scope, enter_scope
 
-Result = Literal["SUCCESS", "ONGOING", "FAILURE", "ERROR"]  # after the last, the coordinator repeats the call
 # Returns the status and the body of a handler's result.  The body is bytes, or a value that is sent as JSON.
 Describe = Callable[[Any], tuple[int, object]]
 
-WATCHED_BYTES_MAX = 1 << 20
-FINAL_OPS = "compensate", "cancel", "confirm"
-UNGUARDED = (
-    "a handler reports success for the operation {!r} without having entered the guard, so that work counts as done: "
-    "cache no response, respond with an error if it cannot be done yet, and leave it to the guard whether there is any"
-)
 UNDECLARED = (
     "assent.Refused becomes the response only in a view with @participant, or in FastAPI with Incoming.  Elsewhere, "
     "catch it and respond with its `status`: after 500, the coordinator repeats the call"
 )
-PARTIAL = (
-    "a handler returns 425 or ONGOING from within its guarded block, which commits, so a repetition skips the rest: "
-    "raise assent.Refused(status=425) to roll back, or respond after the block if its work is complete"
-)
-
-
-class UnsuccessfulResponse(Exception):
-    """Its name is the reason of a rollback."""
-
-
-def classify_response(status: int, body: object) -> Result:
-    """As the coordinator does (docs/reference/participant-protocol.md), except that 202 accepts the work."""
-    if isinstance(body, bytes):
-        text = body.strip().decode(errors="replace") if b"FAILURE" in body or b"ONGOING" in body else ""
-        try:
-            body = json.loads(text) if text.startswith(("{", '"')) else text
-        except ValueError:
-            body = text
-    values = (body.get("dtm_result"), body.get("result")) if isinstance(body, dict) else (body,)
-    words = [
-        word.value if isinstance(word, enum.Enum) else word for word in values if isinstance(word, str | enum.Enum)
-    ]
-    if status == 425 or "ONGOING" in words:
-        return "ONGOING"
-    if status == 409 or "FAILURE" in words:
-        return "FAILURE"
-    return "SUCCESS" if 200 <= status < 300 else "ERROR"
-
-
-class FinalResponse:
-    """Compares the response that leaves the framework, after exception handlers and middleware, with the work."""
-
-    KEY = "assent.response"  # in a WSGI environment or an ASGI scope
-    REFUSAL = "the response reports success, but its work has not committed: respond to an exception with an error"
-
-    def __init__(self) -> None:
-        self.uncommitted: dict[object, bool] = {}  # by database, whether the block is strict
-        self.has_block = False
-        self.has_succeeded = False  # its handler has reported that the work is done
-        self.committed: list[Callable[[], None]] = []  # each reports a refusal that its handler has not made
-        self.first_blocks: dict[object, Handler | None] = {}  # by guard table and database, those that have run
-
-    def __bool__(self) -> bool:
-        return bool(self.uncommitted or self.committed)
-
-    def must_fail(self, status: int, body: object) -> bool:
-        """Without `strict`, the application may have meant a failed block to count as done."""
-        result = classify_response(status, body)
-        for report in self.committed if result == "FAILURE" else ():
-            report()
-        if not self.uncommitted or result != "SUCCESS" or status == 202:  # another thread may be doing the work
-            return False
-        log.error("%s", self.REFUSAL)
-        return any(self.uncommitted.values())
-
-    def watch_stream(self, status: int, parts: Iterable[bytes]) -> Iterator[bytes]:
-        """Its body is known only after the commit, and may still refuse the call."""
-        body = bytearray()
-        for part in parts:
-            body += part[: WATCHED_BYTES_MAX - len(body)]
-            yield part
-        self._check_stream(status, body)
-
-    async def watch_async_stream(self, status: int, parts: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
-        body = bytearray()
-        async for part in parts:
-            body += part[: WATCHED_BYTES_MAX - len(body)]
-            yield part
-        self._check_stream(status, body)
-
-    def _check_stream(self, status: int, body: bytearray) -> None:
-        for report in self.committed if classify_response(status, bytes(body)) == "FAILURE" else ():
-            report()
-
-
-def classify_exception(error: BaseException) -> Result | None:
-    return None if (status := read_status(error)) is None else classify_response(status, None)
 
 
 @functools.lru_cache(maxsize=1000)
@@ -134,19 +50,18 @@ def is_exit_of_return(code: CodeType, offset: int) -> bool:
     return False
 
 
-def is_left_by_return() -> bool:
-    """Whether the application is leaving a `with` statement by a `return` inside it.
+def find_returning_code() -> CodeType | None:
+    """That of the application's function, if it is leaving a `with` statement by a `return` inside it.
 
     This only selects between two outcomes that are both reported.  Generators are taken for context managers.
     """
     frame = sys._getframe()
     while frame.f_back is not None and (
-        frame.f_globals.get("__name__", "").startswith("assent.")
-        or frame.f_globals.get("__name__") == "contextlib"
+        frame.f_globals.get("__name__", "").partition(".")[0] in ("assent", "contextlib")
         or frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR)
     ):
         frame = frame.f_back
-    return is_exit_of_return(frame.f_code, frame.f_lasti)
+    return frame.f_code if is_exit_of_return(frame.f_code, frame.f_lasti) else None
 
 
 class HeldBlock(NamedTuple):
@@ -172,11 +87,12 @@ class Handler:
         self._held: list[HeldBlock] = []
         self._early_commits: list[concurrent.futures.Future[None]] = []
         self._reports: list[Callable[[], None]] = []
-        self._is_ongoing_partial = False
-        self._doubts: list[Callable[[], None]] = []
-        self.view: View | None = None
+        self.code: CodeType | None = None  # of its function, if that is known
         self.final: FinalResponse | None = None
-        self.op: str | None = None
+
+    def has_error_status(self) -> bool:
+        """A handler of FastAPI can set the status before it returns."""
+        return classify_response(*self._describe(None)) != "SUCCESS"
 
     def can_hold(self) -> bool:
         """A block must end where it has run: a connection may belong to its thread."""
@@ -193,25 +109,9 @@ class Handler:
     def is_holding(self, source: object) -> bool:
         return any(block.source == source for block in self._held)
 
-    def is_holding_writes(self) -> bool:
-        return any(block.has_write for block in self._held)
-
     def expect_success(self, report: Callable[[], None]) -> None:
         """Work has been committed.  Call `report` if the response denies that."""
         self._reports.append(report)
-
-    def doubt_ongoing(self) -> None:
-        """A block that the handler has left by its response has committed."""
-        self._is_ongoing_partial = True
-        if self.result == "ONGOING":
-            warn_once(PARTIAL)
-
-    def doubt_success(self, report: Callable[[], None]) -> None:
-        """Call `report` if the response says that the work is done."""
-        if self.result is None:
-            self._doubts.append(report)
-        elif self.result == "SUCCESS" and self.status != 202:
-            report()
 
     async def commit_early(self, source: object) -> None:
         for block in [block for block in self._held if block.source == source]:
@@ -230,10 +130,10 @@ class Handler:
             else:
                 await asyncio.wait(map(asyncio.wrap_future, running))
 
-    def commit_for_reader(self, *, needs_write: bool) -> None:
-        """Another thread or process is about to begin work that may need the rows."""
+    def commit_for_reader(self) -> None:
+        """Another thread or process is about to begin work that may need what the held blocks have written."""
         for block in list(self._held) if self._caller == identify_caller() else ():
-            if block.is_blocking and block in self._held and block.can_end() and (block.has_write or not needs_write):
+            if block.is_blocking and block in self._held and block.can_end() and block.has_write:
                 run(self.commit_early(block.source))
 
     @contextlib.contextmanager
@@ -242,13 +142,11 @@ class Handler:
         previous = current_handler.set(self)
         scope = self._scope
         try:
-            if scope is not None and scope.is_open and scope._outer is current.get():
+            if scope is not None and scope.is_open and scope.outer is current.get():
                 with enter_scope(scope):
                     yield
             else:
-                if of_call := find_handler_scope(self.view):
-                    of_call.has_handler = True
-                with watch_call(of_call):
+                with enter_handler_scope():
                     yield
         except Refused as refusal:
             if not self.is_declared and UNDECLARED not in getattr(refusal, "__notes__", ()):
@@ -263,17 +161,8 @@ class Handler:
         self.result = result or "ERROR"
         if self.final is not None and not self.final.has_block and not self.has_returned:
             self.final.uncommitted[None] = False  # an exception has prevented the block
-        if result == "SUCCESS" and self.status != 202 and self.final is not None:
-            self.final.has_succeeded = True
-        is_guarded = self.op in FINAL_OPS or (self.op and self.view and self.view.has_block and self.status != 202)
-        if result == "SUCCESS" and is_guarded and self.final is not None and not self.final.has_block:
-            warn_once(UNGUARDED.format(self.op))
         for report in self._reports if result in ("FAILURE", "ERROR") else ():
             report()
-        if self._is_ongoing_partial:
-            self.doubt_ongoing()
-        while self._doubts:
-            self.doubt_success(self._doubts.pop())
         while self._held:
             block = self._held.pop(0)
             try:
@@ -327,17 +216,14 @@ current_handler: contextvars.ContextVar[Handler | None] = contextvars.ContextVar
 
 def wrap_view(view: Callable[..., Any], get_handler: Callable[[], Handler | None]) -> Callable[..., Any]:
     """Return a function of the same kind, which ends the guarded blocks of `view` according to its response."""
-    names = getattr(getattr(inspect.unwrap(view), "__code__", None), "co_names", ())
-    known = View(has_block="enter" in names)  # even its first call may return before that
+    code = getattr(inspect.unwrap(view), "__code__", None)
 
     @functools.wraps(view)
     def call(*args: Any, **options: Any) -> Any:
         if (handler := get_handler()) is None:
             return view(*args, **options)
-        handler.view = known
-        requests = (one for one in (*args, *options.values()) if type(one).__module__ == "assent._base.call")
-        if request := next((one for one in requests if hasattr(one, "_response")), None):
-            handler.final, handler.op = request._response, request.headers.get("Assent-Op")
+        request = next((one for one in (*args, *options.values()) if type(one) is Request), None)
+        handler.code, handler.final = code, None if request is None else request._response
         return handler.call(functools.partial(view, *args, **options))
 
     @functools.wraps(view)

@@ -1,4 +1,4 @@
-"""Hooks into the classes of libraries that have no event for the purpose."""
+"""Hooks into the classes of libraries that have no event for the purpose, and the signatures of the application."""
 
 import functools
 import inspect
@@ -35,3 +35,13 @@ def name_calling_module() -> str:
     """Call it in a replacement.  In a greenlet, the method may have no caller."""
     caller = sys._getframe(2).f_back
     return "" if caller is None else str(caller.f_globals.get("__name__", ""))
+
+
+def read_signature(function: Callable[..., Any], follow_wrapped: bool = True) -> inspect.Signature:
+    """Python 3.14 would evaluate the annotations, whose names may be imported only for the type checker."""
+    if sys.version_info >= (3, 14):
+        import annotationlib
+
+        forward = annotationlib.Format.FORWARDREF
+        return inspect.signature(function, follow_wrapped=follow_wrapped, annotation_format=forward)
+    return inspect.signature(function, follow_wrapped=follow_wrapped)

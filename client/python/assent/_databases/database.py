@@ -15,10 +15,9 @@ from collections.abc import Awaitable, Callable
 from typing import Any, ClassVar
 
 from .._base.blocking import resolve, shield
-from .._base.scope import report_doubt
+from .._base.integrations import list_classes
 from .._errors import Error, add_note
 from .psycopg_hooks import Precede, observers
-from .sql_text import SETS_ISOLATION, read_start
 
 Row = tuple[Any, ...]
 
@@ -26,16 +25,11 @@ GUARD_TABLE = "assent_branch"
 MISSING_TABLE = "42P01", 1146
 DISCONNECTIONS = 1927, 2006, 2013  # mysqlclient does not close such a connection
 NOT_ENROLLED = "AT mode is not installed in this database: enrol its tables first (assentctl at enrol)"
-KEEPS_SNAPSHOT = "select 1 as assent_found where pg_catalog.current_setting('transaction_isolation') not like ?"
 ENDED = (
     "the local transaction failed or ended inside the block: a caught SQL error without a savepoint, a "
     "cancellation, commit, rollback or close, or a switch to another schema or database, which hides the guard's table"
 )
 CLOSED = "the connection is lost or has been closed: it must stay open until its block has ended"
-LATE_ISOLATION = (
-    "a block sets the isolation level of its session at MariaDB or MySQL, but its transaction has begun and keeps the "
-    "old level: set it on the engine, alias or connection before the block"
-)
 NO_COMMIT = "assent commits this transaction at the end of its block"
 NO_ROLLBACK = (
     "an attempt to end the transaction was refused inside the block, or a deadlock has ended it, so it cannot commit: "
@@ -212,11 +206,6 @@ class Database:
         """Until `release()`, call `precede` before each statement.  False if the driver does not permit that."""
         return False
 
-    def check_isolation(self, sql: str) -> None:
-        """The application runs `sql` in the transaction."""
-        if not self.HAS_SETTINGS and SETS_ISOLATION.match(read_start(sql, 64)):
-            report_doubt(LATE_ISOLATION)
-
     def needs_marker_now(self) -> bool:
         """Whether statements may escape `intercept_statements()`, and the caller may run one at once."""
         return False
@@ -334,10 +323,6 @@ class Database:
         """Whether the branch has changed a table without transactions."""
         return False
 
-    async def has_no_changes(self) -> bool:
-        """Whether the server knows that the transaction has changed no row of the application."""
-        return False
-
     async def prepare(self) -> None:
         async with DiscardOnInterruption(self):
             await self._prepare()
@@ -398,13 +383,3 @@ class Database:
 
     async def limit_lock_wait(self) -> None:
         """Bound lock waits in this transaction, where the server has no limit by default."""
-
-
-@functools.lru_cache(maxsize=256)
-def list_bases(kind: type) -> tuple[tuple[str, str], ...]:
-    return tuple((base.__module__.partition(".")[0], base.__name__) for base in kind.__mro__)
-
-
-def list_classes(connection: object) -> tuple[tuple[str, str], ...]:
-    kind: type = type(connection)
-    return list_bases(kind)

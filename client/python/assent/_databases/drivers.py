@@ -1,7 +1,8 @@
 """Finds the `Database` for a driver's connection.  No driver is imported before one of its connections is seen."""
 
 from .._base.blocking import is_blocking
-from .database import Database, list_classes
+from .._base.integrations import list_classes
+from .database import Database
 from .mysql import MySql
 from .postgresql import Asyncpg, Psycopg, Psycopg2
 from .sqlite import Sqlite

@@ -13,10 +13,12 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, ClassVar, NamedTuple, TypeVar
 
 from .._base.scope import Scope
-from .database import is_interruption
+from .database import Database, is_interruption
 from .sql_text import may_commit_in_parts, read_start
 
 T = TypeVar("T")
+
+FAILED_TRANSACTION = "25P02"
 
 
 class Counts(NamedTuple):
@@ -118,7 +120,7 @@ class PostgreSql(Server):
         try:
             return Counts(0 if self.has_transaction() is False else int(self._query(self.COUNT)[0][0]))
         except Exception as error:
-            if read_error_code(error) != "25P02":  # the transaction has failed, and commits nothing
+            if read_error_code(error) != FAILED_TRANSACTION:  # which commits nothing
                 raise
             return Counts(0)
 
@@ -211,6 +213,19 @@ class Sqlite(SessionServer):
 
 # By Django's vendor or SQLAlchemy's dialect.
 SERVERS: dict[str, type[Server]] = {"postgresql": PostgreSql, "mysql": MySql, "mariadb": MySql, "sqlite": Sqlite}
+
+
+async def count_server_writes(database: Database) -> int | None:
+    """A number that grows when a transaction of PostgreSQL or MySQL writes.  None if it cannot be known now."""
+    try:
+        if not database.HAS_SETTINGS:
+            return MySql.add_counts(await database.fetch(MySql.COUNT)).writes
+        rows = await database.fetch(f"{PostgreSql.COUNT} + ?", 0)  # asyncpg returns rows only for a value
+        return int(rows[0][0]) if rows else None  # a pipeline of psycopg has no result yet
+    except Exception as error:
+        if read_error_code(error) != FAILED_TRANSACTION:
+            raise
+        return None
 
 
 class Watch:

@@ -4,7 +4,6 @@ Python joins them at its exit, but uvicorn ends its process by raising the signa
 """
 
 import asyncio
-import contextlib
 import contextvars
 import math
 import secrets
@@ -67,17 +66,12 @@ def list_xids() -> list[str]:
     return [vars(thread)["xid"] for thread in threading.enumerate() if thread.name == NAME]
 
 
-def report_wait() -> None:
-    """A process that is killed can report nothing."""
-    if xids := list_xids():
-        log.warning(WAITING, len(xids), ", ".join(xids))
-
-
 async def await_hooks(shut_down: Callable[..., Awaitable[None]], server: Any, /, *args: Any, **options: Any) -> None:
     seconds = getattr(server.config, "timeout_graceful_shutdown", None)
     deadline = math.inf if seconds is None else time.monotonic() + seconds
     await shut_down(server, *args, **options)
-    report_wait()
+    if xids := list_xids():  # a process that is killed can report nothing
+        log.warning(WAITING, len(xids), ", ".join(xids))
     while list_xids() and not server.force_exit and time.monotonic() < deadline:
         await asyncio.sleep(0.05)
     if xids := list_xids():
@@ -86,7 +80,3 @@ async def await_hooks(shut_down: Callable[..., Awaitable[None]], server: Any, /,
 
 def watch_shutdown() -> None:
     replace_if_imported("uvicorn.server", "Server", "shutdown", await_hooks)
-
-
-with contextlib.suppress(AttributeError, RuntimeError):  # the public atexit follows the end of all threads
-    threading._register_atexit(report_wait)  # type: ignore[attr-defined]

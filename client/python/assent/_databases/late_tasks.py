@@ -3,19 +3,13 @@
 After a failure, their statements would commit by themselves.  The drivers have no hooks, so a method is replaced.
 """
 
-import asyncio
-import contextvars
 import functools
 from collections.abc import Callable
 from typing import Any
 
 from .._base.methods import replace_method
-from .._base.scope import check_abandoned, current
+from .._base.scope import check_abandoned
 
-WORKER = (
-    "a task or thread that has called a step or service in a transaction is still running after its end.  If it is a "
-    "shared worker, the jobs of others have joined that transaction: run each job in the context of its submitter"
-)
 # By package: a method that every statement calls, and what the application holds if a statement would commit.
 METHODS: dict[str, tuple[str, Callable[[Any], object]]] = {
     "asyncpg": ("_check_open", lambda connection: connection._proxy or connection),
@@ -41,11 +35,3 @@ def watch_class(kind: type) -> None:
 def watch_connection(connection: Any) -> None:
     for kind in type(getattr(connection, "_con", None) or connection).__mro__:  # the first: below a pool's proxy
         watch_class(kind)
-
-
-def is_worker(caller: object, tx: object) -> bool:
-    """Whether it keeps the context of `tx`.  Unlike these, a pool's thread has one for each job."""
-    if isinstance(caller, asyncio.Task):  # a middleware of Starlette gets the response before its handler's task ends
-        return not caller.done() and not caller.get_name().startswith("starlette.")
-    context = getattr(getattr(caller, "_target", None), "__self__", None)
-    return isinstance(context, contextvars.Context) and getattr(context.get(current), "tx", None) is tx

@@ -3,8 +3,7 @@
 import re
 
 from .database import Database
-from .foreign import read_error_code
-from .savepoints import FAILED_TRANSACTION
+from .foreign import FAILED_TRANSACTION, read_error_code
 
 SET_LOCAL = re.compile(
     r"""\bset\s+local\s+(time\s+zone|session\s+authorization|[\w."]+)|\bset_config\s*\(\s*(?:'([\w.]+)')?""",

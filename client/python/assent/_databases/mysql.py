@@ -8,10 +8,10 @@ from collections.abc import Callable
 from typing import Any
 
 from .._base.blocking import resolve, run
+from .._base.integrations import list_classes
 from .._base.methods import replace_method
-from .._base.scope import report_doubt
 from .._errors import Error, add_note
-from .database import NOT_ENROLLED, Database, Row, list_classes
+from .database import NOT_ENROLLED, Database, Row
 from .psycopg_hooks import Precede
 from .sql_text import read_start, strip_values
 
@@ -21,17 +21,10 @@ ER_WARNING_NOT_COMPLETE_ROLLBACK = 1196
 ER_SP_DOES_NOT_EXIST = 1305
 ER_XAER_RMFAIL = 1399
 ER_PROCACCESS_DENIED_ERROR = 1370
+# A privilege is missing.  The table is missing, or newer than the transaction's snapshot.
+ER_DENIED, ER_UNUSABLE = (1142, 1143), (1146, 1412)
 ABORTING_ERRORS = (1213,), (1020,)  # a deadlock, and a conflict under MariaDB's innodb_snapshot_isolation
 MAY_ROLL_BACK = re.compile(r"call\b|rollback(?!\s+(?:work\s+)?to\b)")
-DUPLICATE_ERRORS = (1062,), (1180,)  # of one row, and of several in a bulk insert
-# MariaDB then loads an empty table without an undo record for each row.  The transaction keeps its savepoints.
-MAY_INSERT_IN_BULK = (
-    "select 1 from dual where not (@@unique_checks or @@foreign_key_checks) and locate('MariaDB', version())"
-)
-FAILED_IN_BULK = (
-    "an insert has failed while unique_checks and foreign_key_checks are off.  If its table was empty, MariaDB has "
-    "undone all earlier writes, but the transaction can still commit: let that error pass"
-)
 
 REFUSED_IN_BRANCH = (
     "within a branch, the server refuses DDL, TRUNCATE, LOCK TABLES, BEGIN, COMMIT and ROLLBACK, also those of a "
@@ -190,8 +183,6 @@ class MySql(Database):
                 add_note(error, REFUSED_IN_BRANCH)
             self._note_result(0)
             await self.note_error(error)
-            if error.args[:1] in DUPLICATE_ERRORS and await self.execute(MAY_INSERT_IN_BULK):
-                report_doubt(FAILED_IN_BULK)
             raise
         self._note_result(self.connection.affected_rows() or self._count_matches())
         if self.deadline is not None and getattr(getattr(self.connection, "_result", None), "unbuffered_active", False):

@@ -1,10 +1,9 @@
-"""Finds the lost updates of steps and callbacks, which run concurrently and outside the locks of their callers.
+"""Finds the lost updates of callbacks and guarded calls, which run concurrently and outside the locks of their callers.
 
-Before an ORM updates a row that it has loaded without a lock, the row is locked and read again.  If it has changed, a
-callback is repeated with that row locked from the start.  A step or joined request cannot be repeated, so it warns.
+Before an ORM updates a row that it has loaded without a lock, the row is locked and read again.  If it has changed, the
+call is repeated with that row locked from the start.
 """
 
-import contextlib
 import datetime
 import decimal
 import enum
@@ -13,10 +12,7 @@ import uuid
 from collections.abc import Callable, Container, Sequence
 from typing import TYPE_CHECKING, Any
 
-from .._base.scope import report_doubt
-from .._diagnostics.unlocked_updates import UnlockedUpdates
 from .._errors import Error
-from .database import KEEPS_SNAPSHOT, Database
 from .foreign import read_error_code
 from .sql_text import LOCKING_READ, WORD
 
@@ -33,22 +29,6 @@ ROWS_MAX = 10_000
 CALLS_MAX = 10_000
 UNSUPPORTED = "0A000"
 RECORD_CHANGED = 1020  # with MariaDB's innodb_snapshot_isolation
-LOST = (
-    "a step overwrites a row of {} that has changed since it was loaded.  Callbacks run outside the locks of their "
-    "callers: load the row within the step, with SELECT FOR UPDATE"
-)
-LOST_IN_BLOCK = (
-    "a guarded block overwrites a row of {} that has changed since it was loaded: load the row within the block, "
-    "with SELECT FOR UPDATE"
-)
-LOST_IN_TRANSACTION = (
-    "a transaction overwrites a row of {} that has changed since it was loaded: load the row within the block, with "
-    "SELECT FOR UPDATE"
-)
-LOST_IN_REQUEST = (
-    "a joined request updates a row of {}, which it has read without a lock and which has changed since.  A lock of "
-    "the application ends before the caller's commit: load the row with SELECT FOR UPDATE"
-)
 
 unlockable: set[str] = set()  # views that PostgreSQL cannot lock
 # By xid and branch, the rows that a call has nearly overwritten, which its repetition in this process locks.
@@ -65,91 +45,61 @@ class StaleRows(Error):
 
 
 class Overwrites:
-    """Of the local transaction of a step or joined request."""
+    """Of one local transaction."""
 
-    def __init__(self, views: Container[str] = (), warning: str = LOST, *, checks_sql: bool = False) -> None:
+    def __init__(self, views: Container[str] = ()) -> None:
         """A lock on one of the database's `views` might fail the transaction."""
-        self._views, self._warning = views, warning
+        self._views = views
+        self.stale: dict[RowKey, Reader] = {}  # the rows that have changed since they were loaded
         self.loaded: dict[RowKey, dict[str, object]] = {}  # for a framework that does not keep those values
-        self.loaded_earlier: EarlyLoads = {}  # by a handler or a step's caller
-        self._held: set[RowKey] = set()
-        self._held_tables: set[str] = set()
+        self.loaded_earlier: EarlyLoads = {}  # before the block
+        self.held: set[RowKey] = set()  # no other transaction can change them any more
         self.is_reading = False
-        self._updates = UnlockedUpdates(self._has_objects) if checks_sql else None
-        self._locking_reads: set[str] = set()
+        self.locking_reads: set[str] = set()
         self._earlier_reads: set[str] = set()  # the tables that were read before any lock
         self._initial: dict[RowKey, Sequence[object] | None] = {}  # of locked rows, without the call's own changes
 
-    def note_statement(self, sql: object, values: object) -> None:
-        if self.is_reading or not isinstance(sql, str):
-            return
-        if self._updates is not None:
-            self._updates.note_statement(sql, values)
+    def note_statement(self, sql: str) -> None:
         if LOCKING_READ.search(text := sql.lower()):
-            self._locking_reads.update(WORD.findall(text))
+            self.locking_reads.update(WORD.findall(text))
         elif text.startswith("select"):
-            self._earlier_reads.update(set(WORD.findall(text)) - self._locking_reads)
-
-    async def report_updates(self, database: Database) -> None:
-        """Call it after the last statement.  Above READ COMMITTED, PostgreSQL refuses to lose an update."""
-        warnings = self._updates.warnings if self._updates else set()
-        with contextlib.suppress(Exception):  # the transaction has failed, which its end reports
-            if warnings and not (database.HAS_SETTINGS and await database.execute(KEEPS_SNAPSHOT, "read %")):
-                for warning in warnings:
-                    report_doubt(warning)
-
-    def _has_objects(self, table: str) -> bool:
-        """Whether an update of `table` may be that of an object which was compared or locked."""
-        return table in self._locking_reads or table in self._held_tables
-
-    def hold_row(self, key: RowKey) -> None:
-        """No other transaction can change it any more."""
-        self._held.add(key)
-        self._held_tables.add(key[0].lower())
+            self._earlier_reads.update(set(WORD.findall(text)) - self.locking_reads)
 
     def needs_check(self, key: RowKey, has_identity_map: bool = False) -> bool:
         """A query with a lock does not refresh the objects that an identity map already holds."""
         table = key[0].lower()
-        is_locked = table in self._locking_reads and not (has_identity_map and table in self._earlier_reads)
-        return key not in self._held and not is_locked
+        is_locked = table in self.locking_reads and not (has_identity_map and table in self._earlier_reads)
+        return key not in self.held and not is_locked
 
-    def compare(
-        self, connection: object, key: RowKey, loaded: Sequence[object], reader: Reader, updater: Reader | None = None
-    ) -> None:
-        """An update will replace the values `loaded`.  If they are stored, `updater` may make it and return them."""
-        stored = self._initial.get(key) or self._read_row(connection, key, reader, updater)
+    def compare(self, connection: object, key: RowKey, loaded: Sequence[object], reader: Reader) -> None:
+        """An update will replace the values `loaded`."""
+        stored = self._initial.get(key) or self._read_row(connection, key, reader)
         if stored is not None and tuple(stored) != tuple(loaded):
-            self._report_change(key, reader)
+            self.stale[key] = reader
 
-    def _read_row(
-        self, connection: object, key: RowKey, reader: Reader, updater: Reader | None = None
-    ) -> Sequence[object] | None:
-        self.hold_row(key)
+    def _read_row(self, connection: object, key: RowKey, reader: Reader) -> Sequence[object] | None:
+        self.held.add(key)
         self.is_reading = True
         locks = key[0].lower() not in self._views and key[0] not in unlockable
         try:
-            return (updater and updater(connection, locks)) or reader(connection, locks)
+            return reader(connection, locks)
         except Exception as error:
             if read_error_code(error) == UNSUPPORTED:
                 unlockable.add(key[0])  # for the cluster's next attempt
             elif read_error_code(error.__cause__ or error) == RECORD_CHANGED:
-                self._report_change(key, reader)
+                self.stale[key] = reader
             raise
         finally:
             self.is_reading = False
-
-    def _report_change(self, key: RowKey, reader: Reader) -> None:
-        report_doubt(self._warning.format(key[0]))
 
 
 class RepeatableOverwrites(Overwrites):
     """Of a call that is repeated after an exception, and so can fail rather than lose an update."""
 
     def __init__(self, xid: str, branch: str) -> None:
-        super().__init__(checks_sql=True)
+        super().__init__()
         self._call = xid, branch
         self._locked: dict[RowKey, Reader] = {}
-        self._stale: dict[RowKey, Reader] = {}
 
     async def lock_rows(self, local: "Local") -> None:
         """Call it before the application's work.  It locks the rows that earlier attempts found changed."""
@@ -159,16 +109,13 @@ class RepeatableOverwrites(Overwrites):
 
     async def check(self) -> None:
         """Call it before the commit."""
-        if not self._stale:
+        if not self.stale:
             return
         if len(stale_rows) >= CALLS_MAX:  # other processes have got their repetitions
             stale_rows.clear()
-        stale_rows[self._call] = self._locked | self._stale
-        tables = ", ".join(sorted({table for table, _ in self._stale}))
+        stale_rows[self._call] = self._locked | self.stale
+        tables = ", ".join(sorted({table for table, _ in self.stale}))
         raise StaleRows("CONFLICT", f"rows of {tables} have changed since this call loaded them without a lock")
 
     def _lock_row(self, connection: object, key: RowKey) -> None:
         self._initial[key] = self._read_row(connection, key, self._locked[key])
-
-    def _report_change(self, key: RowKey, reader: Reader) -> None:
-        self._stale[key] = reader

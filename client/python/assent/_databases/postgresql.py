@@ -95,17 +95,6 @@ class PostgreSql(Database):
     async def limit_lock_wait(self) -> None:
         await self.execute(self.LIMIT_WAIT.format(LOCK_WAIT_MS))
 
-    async def has_no_changes(self) -> bool:
-        """The counts may include the session's transactions of the last second."""
-        sql = """
-            select 1 from pg_catalog.pg_locks join pg_catalog.pg_class c on c.oid = relation
-            where pid = pg_backend_pid() and mode not in ('AccessShareLock', 'RowShareLock') and relname !~ ?
-                and (relkind = 'f' or not current_setting('track_counts')::bool or relkind = 'r' and
-                    pg_stat_get_xact_tuples_inserted(c.oid) + pg_stat_get_xact_tuples_updated(c.oid)
-                    + pg_stat_get_xact_tuples_deleted(c.oid) > 0)
-        """
-        return await self.execute(sql, "^assent_") is None
-
 
 class Psycopg(PostgreSql):
     """psycopg 3."""
@@ -372,3 +361,15 @@ class Asyncpg(PostgreSql):
         await (
             self.execute(f"{verb} prepared '{self.prepared_id}'") if self.is_prepared else self._end_transaction(verb)
         )
+
+
+# As in node/databases/identify.c.
+POSTGRESQL_LOCATION = (
+    "(select system_identifier || ':' || oid from pg_catalog.pg_control_system(), pg_catalog.pg_database "
+    "where datname = current_database())"
+)
+# A database of a running server.  The location itself would cost each insert a read of the control file.
+POSTGRESQL_SERVER = (
+    "pg_catalog.encode(pg_catalog.timestamptz_send(pg_catalog.pg_postmaster_start_time()), 'hex') "
+    "|| pg_catalog.current_database()"
+)

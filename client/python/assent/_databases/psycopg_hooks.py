@@ -2,26 +2,19 @@
 
 import contextlib
 import functools
-import gc
 import inspect
-import sys
 import weakref
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from typing import Any, NamedTuple
 
 from .._base.blocking import run
 from .._base.methods import replace_method
-from .._base.scope import is_new_call_stack, warn_once
 
 # Takes a statement, and whether it is executed and not only prepared.  It may run statements of its own.
 Precede = Callable[[str, bool], Coroutine[Any, Any, None]]
 
 PSYCOPG2_METHODS = "execute", "executemany", "callproc", "copy_from", "copy_expert"
 IMMUTABLE_TYPE = 1 << 8  # Py_TPFLAGS_IMMUTABLETYPE
-HIDDEN_CURSOR = (
-    "psycopg2 hides the statements of a cursor, so a savepoint that covers only one of the block's databases would go "
-    "unnoticed: open the cursors after tx.join(), and do not pass psycopg2.extensions.cursor as their factory"
-)
 
 
 class Observer(NamedTuple):
@@ -113,17 +106,6 @@ def install_psycopg2_hooks() -> None:
             observed_cursors.add(kind)
             for name in PSYCOPG2_METHODS:
                 setattr(kind, name, wrap_method(getattr(kind, name), describe_query))
-
-
-def check_hidden_cursors(handles: Sequence[object]) -> None:
-    """At the end of a block with several databases.  The search is slow, so it runs once for each call stack."""
-    extensions = sys.modules.get("psycopg2.extensions")
-    if extensions is None or not (connections := [one for one in handles if isinstance(one, extensions.connection)]):
-        return
-    if is_new_call_stack():
-        kinds = {type(found) for found in gc.get_referrers(*connections)}
-        if any(issubclass(kind, extensions.cursor) and observed_cursors.isdisjoint(kind.__mro__) for kind in kinds):
-            warn_once(HIDDEN_CURSOR)
 
 
 @functools.lru_cache(maxsize=100)

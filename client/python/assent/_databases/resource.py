@@ -6,11 +6,11 @@ from typing import Any, Literal
 
 from .._base.scope import warn_once
 from .._errors import Error
-from .._outbox.table import ER_DENIED, ER_UNUSABLE, POSTGRESQL_LOCATION, POSTGRESQL_SERVER
 from .._protocol.transport import Transport, quote
 from .database import MISSING_TABLE, Database
 from .foreign import read_error_code
-from .mysql import MySql
+from .mysql import ER_DENIED, ER_UNUSABLE, MySql
+from .postgresql import POSTGRESQL_LOCATION, POSTGRESQL_SERVER
 
 CACHE_SECONDS = 60.0
 IDENTITY_TABLE = "assent_database"

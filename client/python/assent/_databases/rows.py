@@ -9,7 +9,7 @@ from typing import NamedTuple
 from .._base.call import Call, make_scoped_key, parse_begin_token
 from .._base.scope import warn_once
 from .._errors import Error
-from .database import Database
+from .database import MISSING_TABLE, Database
 from .foreign import read_error_code
 from .postgresql import PostgreSql
 
@@ -66,6 +66,10 @@ ER_TABLE_ACCESS_DENIED = 1142
 CHECK_SECONDS = 60.0  # a migration may change the table while the service runs
 
 checked_tables: dict[tuple[object, object, str], float] = {}  # by database and table: the time of its last check
+
+
+def is_missing_table(error: Exception) -> bool:
+    return read_error_code(error) in MISSING_TABLE or str(error).startswith("no such table")
 
 
 def identify_table(database: Database, table: str) -> tuple[object, object, str]:

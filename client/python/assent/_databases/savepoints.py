@@ -10,22 +10,19 @@ release keeps it.  A savepoint of our own could not be the marker, because a rel
 """
 
 import dataclasses
-import functools
-import itertools
 import re
 import secrets
 from collections.abc import Awaitable, Callable
 from typing import Any, Literal
 
 from .._base.call import Call, make_scoped_key
-from .._base.scope import Block, Scope, current, warn_once, warn_or_refuse
+from .._base.scope import Block, Scope, current, warn_once
 from .database import Database
-from .foreign import MySql, PostgreSql, read_error_code
+from .foreign import FAILED_TRANSACTION, count_server_writes, read_error_code
 from .rows import TRIED
 from .sql_text import strip_values
 
 Kind = Literal["step", "request"]
-NoWrite = Literal["undone", "failed", "none"]  # its writes were rolled back, a statement has failed, or neither
 
 # No statement without one of these words can set, release or roll back to a savepoint of its transaction.
 SAVEPOINT_WORDS = "savepoint", "release", "rollback", "call", "execute"
@@ -34,19 +31,14 @@ SAVEPOINT = re.compile(
     r"""\s*(savepoint|release|rollback)(?:\s+(?:work|transaction))?(?:\s+to)?(?:\s+savepoint)?\s+["`]?([^\s"`]+)"""
 )
 SQLALCHEMY_SAVEPOINT = "sa_savepoint_"  # its hooks know whether a rollback only ends a session that has read
-FAILED_TRANSACTION = "25P02"
 GENERATED_NAME = re.compile(rf"{SQLALCHEMY_SAVEPOINT}\d+|s\d+_x\d+|assent_\w+")  # which no procedure knows
 SETTING = "assent.marker"
 UNUSABLE_TABLE = (1142, 1146)  # of MySQL
 CALL_REMEDY = "only a rollback of the entire transaction undoes that: call it after the inner block has succeeded"
 WRITE_REMEDY = "a savepoint covers one database: set one in each, or declare the write with assent.outside()"
-CAUGHT = (
-    "a block has caught an error of {} and commits its work elsewhere, which may be half of a transfer: let the error "
-    "leave the block, or make an attempt that may fail in assent.outside()"
-)
 
 
-@dataclasses.dataclass(slots=True)
+@dataclasses.dataclass(slots=True, eq=False)
 class Effect:
     """Something that a block has done."""
 
@@ -54,10 +46,8 @@ class Effect:
     description: str
     connection: object = None  # whose rollback undoes it: the framework's, if there is one
     is_undone: bool = False
-    may_exist: bool = False  # a failed insert, by which an application may only ask whether the row exists
     savepoint: str = ""  # the first that has rolled back around it
     is_counted: bool = False  # by the server, and PostgreSQL also counts a write that matches no row
-    is_repeated: bool = False  # it has failed, and then succeeded with the same values
     rollbacks: tuple[object, ...] = ()  # the connections on which a savepoint around it has rolled back
 
 
@@ -143,24 +133,6 @@ def follow_savepoints(connection: object, label: str, commands: list[tuple[str, 
         stack.append((name, Span(scope.effects[-1], f"a savepoint at {label}")))  # a rollback keeps the savepoint
 
 
-def explain_no_write(block: Block, connection: object) -> NoWrite | None:
-    """None if a write on the connection remains."""
-    effects = [effect for effect in block.effects[-1] if effect.connection is connection]
-    if writes := [effect for effect in effects if effect.kind == "write"]:
-        return "undone" if all(write.is_undone for write in writes) else None
-    return "failed" if any(effect.kind == "failed statement" for effect in effects) else "none"
-
-
-def ends_with_failure(block: Block) -> bool:
-    """Whether no write has made up for a caught error.  After a failed insert, the row may already exist."""
-    effects = [effect for effect in block.effects[-1] if effect.kind in ("write", "failed statement")]
-    return bool(effects) and effects[-1].kind == "failed statement" and not effects[-1].may_exist
-
-
-def has_only_counted_writes(block: Block, connection: object) -> bool:
-    return all(one.is_counted for one in block.effects[-1] if one.connection is connection and one.kind == "write")
-
-
 def has_work(block: Block) -> bool:
     """On any connection, or in a step or another service."""
     return bool(block.outside_write) or any(
@@ -175,79 +147,6 @@ def has_changes(block: Block, counts_undone: bool = False) -> bool:
     return any(one.kind in ("write", "step", "request") and (counts_undone or not one.is_undone) for one in effects)
 
 
-def is_kept_work(effect: Effect) -> bool:
-    return effect.kind in ("step", "request", "write") and not effect.is_undone
-
-
-def note_repetition(failures: list[Effect]) -> None:
-    """Their statement has now succeeded.  After work elsewhere, that is another item rather than a retry."""
-    remaining = set(map(id, failures))
-    for effect in reversed(scope.effects[-1]) if (scope := find_scope()) else ():
-        if not remaining or (is_kept_work(effect) and effect.connection is not failures[0].connection):
-            return
-        effect.is_repeated |= id(effect) in remaining
-        remaining.discard(id(effect))
-
-
-def is_handled(attempt: Effect, scope: Scope) -> bool:
-    """Whether a statement that has failed or matched no row was repeated, or its item was given up in each database.
-
-    An error rolls its own savepoint back, so that alone shows nothing.  No savepoint covers a step or request.
-    """
-    if attempt.is_repeated or not attempt.is_undone:
-        return attempt.is_repeated
-    others = [one._owner for one in scope.markers[-1] if one._owner is not attempt.connection]
-    is_deliberate = bool(others) or attempt.kind != "failed statement"
-    is_covered = is_deliberate and all(other in attempt.rollbacks for other in others)
-    return is_covered and not any(one.kind in ("step", "request") for one in scope.effects[-1])
-
-
-def watch_miss(connection: object, failure: Effect | None) -> Callable[[], bool]:
-    """An update has failed or matched no row.  Return what tells whether the application has handled that."""
-    if (scope := find_scope()) is None:
-        return bool
-    attempt = failure or Effect("statement", "", connection)
-    if failure is None:
-        record_effect(scope, attempt)
-    return functools.partial(is_handled, attempt, scope)
-
-
-def list_lone_failures(effects: list[Effect], connection: object) -> list[Effect]:
-    """Omits those whose item of work has been rolled back on another connection too."""
-    failures: list[Effect] = []
-    for _, adjacent in itertools.groupby(effects, is_kept_work):
-        item = list(adjacent)
-        if not any(one.kind == "write" and one.connection is not connection for one in item):
-            failures += [one for one in item if one.kind == "failed statement" and one.connection is connection]
-    return failures
-
-
-def check_last_call(block: Block, rollback: int) -> None:
-    """A session has rolled back before the effect with the index `rollback`.  It may have begun only after a call."""
-    kept = [(index, effect) for index, effect in enumerate(block.effects[-1]) if is_kept_work(effect)]
-    if block.has_failed or not kept:
-        return
-    index, last = kept[-1]
-    if index < rollback and last.kind != "write" and not last.savepoint:
-        block.doubts.add(
-            f"a session has rolled back after {last.description}, which commits nevertheless: to undo that too, "
-            "let an exception leave the block.  Otherwise make the attempt in a begin_nested()"
-        )
-
-
-def check_caught_errors(block: Block) -> None:
-    """A caught error has cost one member a write, while the work on another, or of a step or request, stays."""
-    effects = block.effects[-1]
-    for markers in block.markers[-1] if any(effect.kind == "failed statement" for effect in effects) else ():
-        own = [effect for effect in effects if effect.connection is markers._owner]
-        failures = [one for one in list_lone_failures(effects, markers._owner) if not is_handled(one, block)]
-        has_undone_write = any(effect.kind == "write" and effect.is_undone for effect in own)
-        if any(has_undone_write or not failure.may_exist for failure in failures) and any(
-            is_kept_work(one) and one.connection is not markers._owner for one in effects
-        ):
-            warn_or_refuse(block, CAUGHT.format(markers._name))
-
-
 def check_losses(block: Block) -> None:
     """Call it before the commit, and after `Markers.check()`."""
     for effect in block.effects[-1]:
@@ -255,7 +154,6 @@ def check_losses(block: Block) -> None:
             remedy = WRITE_REMEDY if effect.kind == "write" else CALL_REMEDY
             loss = f"{effect.savepoint} has rolled back, but {effect.description} has run inside it, and {remedy}"
             block.suspect(loss, is_certain=effect.kind == "step")
-    check_caught_errors(block)
     block.check_suspicions()
 
 
@@ -268,7 +166,7 @@ class Markers:
     def __init__(self, database: Database, owner: object, name: str, table: str, block: Block) -> None:
         """`owner` is the connection of the framework, or else of the driver."""
         self.statements = 0  # that the server counts as writes, although they store no work
-        self.observe: Callable[[str], object] = len  # gets each statement of the application
+        self.observers: list[Callable[[str], object]] = []  # they get each statement of the application
         self.preceding: list[Callable[[str], Awaitable[None]]] = []  # the same, and may run statements
         self._database, self._owner, self._name, self._table, self._block = database, owner, name, table, block
         self._effects = block.effects[-1]
@@ -326,9 +224,8 @@ class Markers:
                 await self._count_writes(scope if enclosing else None)
         self._prepared = None if is_executed else sql
         if is_executed:
-            if not self._is_asking:
-                self.observe(sql)
-                self._database.check_isolation(sql)
+            for observe in () if self._is_asking else self.observers:
+                observe(sql)
             self.follow(commands)
             self._may_be_lost |= is_hidden
             if is_hidden and scope is not None:  # it may set a savepoint, so the other members count their writes
@@ -341,17 +238,10 @@ class Markers:
             return
         self._is_asking = True
         try:
-            if database.HAS_SETTINGS:  # asyncpg returns rows only for a statement with a value
-                rows = await database.fetch(f"{PostgreSql.COUNT} + ?", 0)
-                writes = int(rows[0][0]) if rows else None  # a pipeline of psycopg has no result yet
-            else:
-                writes = MySql.add_counts(await database.fetch(MySql.COUNT)).writes - self.statements
-        except Exception as error:
-            if read_error_code(error) != FAILED_TRANSACTION:
-                raise
-            writes = None
+            writes = await count_server_writes(database)
         finally:
             self._is_asking = False
+        writes = None if writes is None else writes - self.statements
         if writes is not None and work is not None and writes > work[1]:
             work[0].kind = "write"
         if writes is not None and scope is not None:

@@ -1,36 +1,21 @@
-"""Finds the updates of a transaction that have failed or matched no row, although its other work commits."""
+"""Finds the statements that have failed or matched no row, although the other work of their block commits."""
 
-import contextlib
-import dataclasses
-import re
-import sys
+import itertools
 from collections.abc import Callable
-from typing import Any
+from typing import Literal
 
-from .._base.scope import report_doubt, warn_once
-from .._databases.database import list_classes
-from .._databases.foreign import query, read_error_code
-from .._databases.mysql import ABORTING_ERRORS, DUPLICATE_ERRORS, FAILED_IN_BULK, MAY_INSERT_IN_BULK
-from .._databases.sql_text import INCREMENT, WRITE, read_start, split_condition
+from .._base.scope import Block, Scope
+from .._databases.foreign import is_insert
+from .._databases.local import Statement
+from .._databases.savepoints import Effect, Markers
+from .._databases.sql_text import WRITE, read_start
+from .inspection import Inspection
+from .sql_patterns import INCREMENT, split_condition
 
-CONNECTIONS_MAX = 1000
-COMMITTING = re.compile(  # on MySQL
-    r"(?:alter|(?:analyze|check|lock|repair)\s+tables?|begin(?!\s+not)|commit|flush|grant|optimize"
-    r"|(?:create|drop)(?!\s+(?:or\s+replace\s+)?temporary|\s+prepare)|rename|revoke|start\s+transaction|truncate)\b"
+CAUGHT = (
+    "a block has caught an error of {} and commits its work elsewhere, which may be half of a transfer: let the error "
+    "leave the block, or make an attempt that may fail in assent.outside()"
 )
-ABORTED = (
-    "a transaction with a message has caught a deadlock or conflict that has rolled back its earlier writes and "
-    "messages, but commits the rest: let that error pass, and repeat the entire transaction"
-)
-ENDED_BY_DRIVER = (
-    "the driver's connection has ended a transaction with a message early, so its writes and messages do not commit "
-    "together: call no begin(), commit(), rollback() or set_*() of the raw connection within it"
-)
-EARLY_COMMIT = (
-    "a statement such as CREATE or ANALYZE TABLE has committed a message early, so it is sent even if the rest of its "
-    "transaction fails: run that statement before the transaction"
-)
-LASTVAL = "lastval() follows a send(), and returns the position of that message: use RETURNING or currval()"
 
 
 class MissedRows:
@@ -67,69 +52,79 @@ class MissedRows:
         return sorted({table for (table, _), misses in self._misses.items() if not all(one() for one in misses)})
 
 
-@dataclasses.dataclass
-class OutsideTransaction:
-    """The open transaction of a connection that is part of no block."""
-
-    missed: MissedRows = dataclasses.field(default_factory=MissedRows)
-    may_have_ended: bool = False  # it has called a procedure, or run DDL
-    losses: set[str] = dataclasses.field(default_factory=set)  # the warnings for a commit with a message
-    has_message: bool = False  # on MariaDB or MySQL
-    has_early_write: bool = False  # with asyncpg itself, before SQLAlchemy has sent its BEGIN
-    has_drawn_position: bool = False  # PostgreSQL's lastval() returns that of a message
+NoWrite = Literal["undone", "failed", "none"]  # its writes were rolled back, a statement has failed, or neither
 
 
-transactions: dict[int, OutsideTransaction] = {}  # by the id of the driver's connection
+def explain_no_write(block: Block, connection: object) -> NoWrite | None:
+    """None if a write on the connection remains."""
+    effects = [effect for effect in block.effects[-1] if effect.connection is connection]
+    if writes := [effect for effect in effects if effect.kind == "write"]:
+        return "undone" if all(write.is_undone for write in writes) else None
+    return "failed" if any(effect.kind == "failed statement" for effect in effects) else "none"
 
 
-def get_outside_transaction(driver: object) -> OutsideTransaction:
-    if id(driver) not in transactions and len(transactions) >= CONNECTIONS_MAX:  # most have been closed
-        transactions.clear()
-    return transactions.setdefault(id(driver), OutsideTransaction())
+def has_only_counted_writes(block: Block, connection: object) -> bool:
+    return all(one.is_counted for one in block.effects[-1] if one.connection is connection and one.kind == "write")
 
 
-def forget_transaction(driver: object) -> None:
-    transactions.pop(id(driver), None)
+def is_kept_work(effect: Effect) -> bool:
+    return effect.kind in ("step", "request", "write") and not effect.is_undone
 
 
-def forget_message(driver: object) -> None:
-    """The framework ends its transaction."""
-    if known := transactions.get(id(driver)):
-        known.has_message = known.has_drawn_position = False
+class Failures:
+    """The failed statements of one connection."""
+
+    def __init__(self) -> None:
+        self.inserts: set[Effect] = set()  # by which an application may only ask whether a row exists
+        self._repeated: set[Effect] = set()  # they have then succeeded with the same values
+        self._attempts: dict[tuple[str, str], list[Effect]] = {}
+
+    def note_failure(self, statement: Statement, effect: Effect) -> None:
+        self._attempts.setdefault((statement.sql, repr(statement.values)), []).append(effect)
+        self.inserts.update([effect] if is_insert(statement.sql) else ())
+
+    def note_success(self, statement: Statement, scope: Scope) -> None:
+        """After work elsewhere, the same statement is another item rather than a retry."""
+        remaining = set(self._attempts.pop((statement.sql, repr(statement.values)), ()) if self._attempts else ())
+        for effect in reversed(scope.effects[-1]):
+            if not remaining or (is_kept_work(effect) and effect.connection is not statement.connection):
+                return
+            self._repeated |= remaining & {effect}
+            remaining.discard(effect)
+
+    def is_handled(self, attempt: Effect, scope: Scope) -> bool:
+        """Whether a statement that has failed or missed was repeated, or its item was given up in each database.
+
+        An error rolls its own savepoint back, so that alone shows nothing.  No savepoint covers a step or request.
+        """
+        if attempt in self._repeated or not attempt.is_undone:
+            return attempt in self._repeated
+        others = [one._owner for one in scope.markers[-1] if one._owner is not attempt.connection]
+        is_deliberate = bool(others) or attempt.kind != "failed statement"
+        is_covered = is_deliberate and all(other in attempt.rollbacks for other in others)
+        return is_covered and not any(one.kind in ("step", "request") for one in scope.effects[-1])
+
+    def is_last(self, block: Block) -> bool:
+        """Whether no write has made up for a caught error.  After a failed insert, the row may already exist."""
+        effects = [effect for effect in block.effects[-1] if effect.kind in ("write", "failed statement")]
+        return bool(effects) and effects[-1].kind == "failed statement" and effects[-1] not in self.inserts
+
+    def check_caught(self, inspection: Inspection, markers: Markers) -> None:
+        """A caught error has cost one member a write, while the work on another, or of a step or request, stays."""
+        block, owner = inspection.block, markers._owner
+        effects = block.effects[-1]
+        failures = [one for one in list_lone_failures(effects, owner) if not self.is_handled(one, block)]
+        has_undone_write = any(one.connection is owner and one.kind == "write" and one.is_undone for one in effects)
+        is_loss = any(has_undone_write or failure not in self.inserts for failure in failures)
+        if is_loss and any(is_kept_work(one) and one.connection is not owner for one in effects):
+            inspection.refuse(CAUGHT.format(markers._name))
 
 
-def check_lastval(driver: object, sql: object) -> None:
-    """Only the first statement after a send counts, because any may draw another value."""
-    if (known := transactions.get(id(driver))) and known.has_drawn_position:
-        known.has_drawn_position = False
-        if "lastval(" in str(sql).lower():
-            report_doubt(LASTVAL)
-
-
-def is_inserting_in_bulk(driver: Any) -> bool:
-    """SQLAlchemy reports the error of an asynchronous driver in a greenlet, which can await it."""
-    with contextlib.suppress(Exception):
-        if all(package != "aiomysql" for package, _ in list_classes(driver)):
-            return bool(query(driver, MAY_INSERT_IN_BULK))
-        return bool(sys.modules["sqlalchemy"].util.await_only(driver.query(MAY_INSERT_IN_BULK)))
-    return False
-
-
-def note_outside_result(driver: object, sql: object, has_written: bool | None) -> None:
-    if has_written is None and (error := sys.exception()):  # also that of a fetch, which has no statement
-        if (code := read_error_code(error),) in ABORTING_ERRORS:
-            get_outside_transaction(driver).losses.add(ABORTED)
-        elif (code,) in DUPLICATE_ERRORS and is_inserting_in_bulk(driver):
-            get_outside_transaction(driver).losses.add(FAILED_IN_BULK)
-    if not isinstance(sql, str):
-        return
-    verb, known = read_start(sql, 32), transactions.get(id(driver))
-    is_committing = COMMITTING.match(verb)
-    if known and known.has_message and is_committing:
-        warn_once(EARLY_COMMIT)
-    elif is_committing or verb.startswith("call "):
-        get_outside_transaction(driver).may_have_ended = True
-    elif known and verb.startswith("rollback to"):  # the application has noticed it
-        known.missed = MissedRows()
-    elif known or (verb.startswith("update") and not has_written):
-        get_outside_transaction(driver).missed.note_result(sql, has_written)
+def list_lone_failures(effects: list[Effect], connection: object) -> list[Effect]:
+    """Omits those whose item of work has been rolled back on another connection too."""
+    failures: list[Effect] = []
+    for _, adjacent in itertools.groupby(effects, is_kept_work):
+        item = list(adjacent)
+        if not any(one.kind == "write" and one.connection is not connection for one in item):
+            failures += [one for one in item if one.kind == "failed statement" and one.connection is connection]
+    return failures

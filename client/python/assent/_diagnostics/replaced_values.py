@@ -12,8 +12,6 @@ import uuid
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from .._base.scope import report_doubt
-
 RECORDS_MAX = 32  # of a step
 CHANGES_MAX = 1000
 NO_ROW = ...
@@ -73,7 +71,8 @@ def ends_in_half(old: Any, new: Any) -> bool:
 class ReplacedValues:
     """The columns that a step or callback has changed through an ORM's objects."""
 
-    def __init__(self, sign: Callable[[str], str]) -> None:
+    def __init__(self, sign: Callable[[str], str], report: Callable[[str], None]) -> None:
+        self._report = report
         self._sign = sign  # operators can read the records
         self._changes: dict[Cell, tuple[object, object]] = {}
         self._unexplained = collections.Counter[str]()  # by table: its updates, less those of objects
@@ -121,7 +120,7 @@ class ReplacedValues:
         for cell, old, new in self._list_changes() if records else ():
             moved, difference = records.get(self._name_cell(cell), COUNT), find_difference(old, new)
             if difference and moved != COUNT and moved == self._sign_difference(cell, difference):
-                report_doubt(REPEATED.format(step, cell[0], cell[2]))
+                self._report(REPEATED.format(step, cell[0], cell[2]))
 
     def check_compensation(self, step: str, records: Mapping[str, str]) -> None:
         omitted, has_reversed = dict(records), False
@@ -131,14 +130,14 @@ class ReplacedValues:
             moved, left = omitted.pop(self._name_cell(cell), ""), records.get(self._sign_value(cell, restored))
             is_alike = restored is not NO_ROW or (type(found) in NUMBERS and found != 0)
             if left and format_value(found) is not None and is_alike and left != self._sign_value(cell, found):
-                report_doubt(DISCARDED.format(step, cell[0], cell[2]))
+                self._report(DISCARDED.format(step, cell[0], cell[2]))
             elif ends_in_half(found, restored):
-                report_doubt(ROUNDED.format(step, cell[0], cell[2]))
+                self._report(ROUNDED.format(step, cell[0], cell[2]))
             elif moved and (difference := find_difference(found, restored)):
                 undone = self._sign_difference(cell, EXACT.minus(difference))
                 has_reversed |= moved == undone
                 if moved != undone and moved[0] == undone[0] and self._unexplained[cell[0].lower()] <= 0:
-                    report_doubt(OTHER_AMOUNT.format(step, cell[0], cell[2]))
+                    self._report(OTHER_AMOUNT.format(step, cell[0], cell[2]))
         if has_reversed and not +self._unexplained and len(self._changes) < CHANGES_MAX:  # or it works in another way
             for key in (key for key, moved in omitted.items() if moved.startswith("-")):  # others may be statistics
-                report_doubt(OMITTED.format(step, key.rpartition(" ")[0]))
+                self._report(OMITTED.format(step, key.rpartition(" ")[0]))

@@ -1,4 +1,4 @@
-"""Warns of SQL that overwrites a number which was read without a lock.
+"""Finds SQL that overwrites a number which was read without a lock.
 
 Unlike an ORM's object, SQL does not show which value it replaces, so the row cannot be compared.
 """
@@ -8,9 +8,9 @@ import enum
 import re
 from collections.abc import Callable, Mapping, Sequence
 
-from .._databases.commit_order import LOCK
 from .._databases.savepoints import find_scope
-from .._databases.sql_text import WORD, WRITE, read_start, split_condition
+from .._databases.sql_text import LOCK, WORD, WRITE, read_start
+from .sql_patterns import split_condition
 
 ASSIGNED = re.compile(r"""\b(\w++)[`"]?\s*+=""")
 UPSERT = re.compile(r"\b(?:do\s+update\s+set|duplicate\s+key\s+update)\b")
@@ -60,8 +60,9 @@ class UnlockedUpdates:
     def __init__(self, has_objects: Callable[[str], bool]) -> None:
         self._has_objects = has_objects  # which have a check of their own
         self._words: set[str] = set()  # of its queries before any lock
+        self._inserted: set[str] = set()  # no other transaction sees its new rows
         self._has_locked = False
-        self.warnings: set[str] = set()
+        self.findings: set[str] = set()
 
     def note_statement(self, sql: str, values: object) -> None:
         if find_scope() is None:
@@ -70,7 +71,14 @@ class UnlockedUpdates:
         self._has_locked = self._has_locked or text.startswith(("update", "delete")) or LOCK.search(text) is not None
         if text.startswith("select") and not self._has_locked:
             self._words.update(WORD.findall(text), ["*"] * ("*" in text.replace("(*)", "")))
-        elif self._words and "update" in text and (found := WRITE.match(text)) and found[1] in self._words:
+        elif (
+            self._words
+            and "update" in text
+            and (found := WRITE.match(text))
+            and found[1] in self._words - self._inserted
+        ):
             for column in () if self._has_objects(found[1]) else list_overwritten(sql, text, values):
-                if not self._words.isdisjoint((column, "*")):
-                    self.warnings.add(OVERWRITTEN.format(found[1], column))
+                if not self._words.isdisjoint((column, "*")) and not column.endswith("_id"):  # a foreign key
+                    self.findings.add(OVERWRITTEN.format(found[1], column))
+        elif text.startswith("insert") and (found := WRITE.match(text)):
+            self._inserted.add(found[1])

@@ -9,37 +9,39 @@ from typing import Any
 
 import anyio
 from starlette.applications import Starlette
-from starlette.background import BackgroundTasks
 from starlette.datastructures import Headers, MutableHeaders
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Router
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from .._base.blocking import await_to_end, identify_caller, run
+from .._base.blocking import await_to_end, run
 from .._base.call import Request, read_asgi_target
-from .._base.handler import FinalResponse
-from .._base.handler_scope import get_handler_scope, watch_asgi_call
-from .._base.methods import replace_method
+from .._base.inspection import Strict, check_strict, report_event
+from .._base.keys import Key, read_keys
+from .._base.response import FinalResponse
 from .._base.scope import Scope as RequestScope
-from .._base.scope import Strict, Surroundings, check_strict, current, enter_scope, install_hooks
-from .._diagnostics.early_effects import run_tasks
-from .._diagnostics.error_responses import watch_request
-from .._diagnostics.unseen_writes import Policy, check_policy
+from .._base.scope import current, enter_handler_scope, enter_scope, get_handler_scope
+from .._databases.tables import Policy, check_policy
 from .._errors import Refused
 from .._services.joined import JoinedRequest, Stack, record_exception
-from .._services.propagation import NO_TRANSACTION, REFUSAL_HEADER, TRANSACTION_HEADER, Key, RequiredPaths, read_keys
+from .._services.propagation import REFUSAL_HEADER, TRANSACTION_HEADER, RequiredPaths
 from .._steps.steps import BODY_BYTES_MAX, PATH, Steps
 from .._transactions.client import AsyncClient, Client
 
 CALLBACK_THREADS = 40
 EXCEPTION_HANDLERS = "starlette.exception_handlers"
 JOINED = "assent.joined"  # in an ASGI scope
-PATH_LISTS = "assent.path_lists"  # likewise: those of each middleware that the request has passed, with its path there
 
 
 def read_request(scope: Scope, body: bytes, **fields: Any) -> Request:
     prefix = scope.get("app_root_path", scope.get("root_path", ""))  # without the path of a mount
     return Request(scope["method"], read_asgi_target(scope), Headers(scope=scope), body, prefix=prefix, **fields)
+
+
+def is_call(scope: Scope) -> bool:
+    """Whether the request is that of a participant."""
+    names = {name for name, _ in scope["headers"]}
+    return b"assent-op" in names and b"assent-transaction" not in names
 
 
 def read_engines(engines: Any) -> dict[str, Any]:
@@ -103,35 +105,27 @@ def replace_call(kind: Any, replacement: Callable[..., Any]) -> None:
     kind.__call__ = call
 
 
-replace_method(BackgroundTasks, "__call__", run_tasks)
 replace_call(Router, route_request)
 replace_call(Starlette, start_application)
+report_event("import")
 
 
-async def serve_alone(app: ASGIApp, scope: Scope, receive: Receive, send: Send, refuses_all: bool = False) -> None:
+async def serve_alone(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
     """FastAPI ends a dependency after the response.  If its block then fails, the response must be an error."""
     delayed: list[Message] = []
 
     async def send_after_blocks(message: Message) -> None:
-        if message["type"] == "http.response.start":
-            outcome.note_status(message["status"])
-            if of_call:
-                of_call.check_status(message["status"])
         is_delayed = request_scope.open_blocks and (delayed or message["type"] == "http.response.start")
         delayed.append(message)
         while delayed and not is_delayed:
             await send(delayed.pop(0))
-        if of_call and not delayed and message["type"] == "http.response.body" and not message.get("more_body"):
-            of_call.note_response()
 
-    with watch_asgi_call(scope), watch_request() as outcome:
-        if of_call := get_handler_scope():
-            request_scope: RequestScope = of_call
-            await app(scope, receive, send_after_blocks)
-        else:
-            request_scope = Surroundings(refuses_all) if TRANSACTION_HEADER in Headers(scope=scope) else RequestScope()
-            with enter_scope(request_scope), contextlib.closing(request_scope):
-                await app(scope, receive, send_after_blocks)
+    with contextlib.ExitStack() as stack:
+        if is_call(scope):
+            stack.enter_context(enter_handler_scope())
+        if (request_scope := get_handler_scope() or RequestScope()).is_ordinary:
+            stack.enter_context(enter_scope(request_scope))
+        await app(scope, receive, send_after_blocks)
     for message in delayed:
         await send(message)
 
@@ -158,10 +152,8 @@ class JoinMiddleware:
         steps    the declared steps of this service, whose callbacks it then serves
         client   a `Client` for synchronous engines, an `AsyncClient` for the others; by default from the environment
         key      the secret that the services share; by default ASSENT_PROPAGATION_KEY
-        required the paths that refuse a request without a transaction, such as "/credit" or "/stock/**".
-                 "optional:/orders" declares that a path needs none
-        strict   refuse a write by a thread that a joined request has started without its context.
-                 "all" and "pedantic" also refuse work that otherwise causes a warning
+        required the paths that refuse a request without a transaction, such as "/credit" or "/stock/**"
+        strict   refuse a request that has lost a part of its work.  "all" and "pedantic" add the diagnostics
         unseen_writes  "warn", "refuse" or "allow" work that may miss a write
         """
         self._unseen_writes = check_policy(unseen_writes)
@@ -185,10 +177,15 @@ class JoinMiddleware:
             self._failure = error  # a process that only imports the application may lack these settings
         self._limiter: anyio.CapacityLimiter | None = None
         self._admission: contextlib.AbstractAsyncContextManager[object] = contextlib.nullcontext()
-        if steps is not None and engines:  # a request keeps one connection, and its step may need one of the same pool
+        if engines:
+            from .sqlalchemy import joined_connections, joined_sessions  # noqa: F401  (for their hooks)
             from .sqlalchemy.internals import count_connections
 
-            if sizes := [size for engine in engines.values() if (size := count_connections(engine.pool))]:
+            self._join_engines = joined_sessions.join_engines
+            sizes = [size for engine in engines.values() if (size := count_connections(engine.pool))]
+            if (
+                steps is not None and sizes
+            ):  # a request keeps one connection, and its step may need one of the same pool
                 self._admission = anyio.Semaphore(max(1, min(sizes) - 1))
         kinds = {engine.dialect.is_async for engine in engines.values()}
         self._client = client or (Client() if False in kinds else AsyncClient())
@@ -207,14 +204,6 @@ class JoinMiddleware:
             await self._app(scope, receive, send)
             return
         previous, of_call, headers = current.get(), get_handler_scope(), Headers(scope=scope)
-        path = scope["path"], scope.get("root_path", "")
-        scope.setdefault(PATH_LISTS, []).append((self._required, path))
-
-        async def check_and_send(message: Message) -> None:
-            has_succeeded = 200 <= message.get("status", 0) < 400 and "route" in scope
-            if has_succeeded and self._engines and self._required.expects_entry(scope["method"], headers):
-                self._report_unlisted(NO_TRANSACTION, scope)
-            await send(message)
 
         current.set(RequestScope())
         try:
@@ -231,22 +220,14 @@ class JoinMiddleware:
                 async with self._admission:
                     with contextlib.ExitStack() as stack:
                         await self._serve_joined(scope, receive, send, stack)
-            elif self._required.match(*path):
+            elif self._required.match(scope["path"], scope.get("root_path", "")):
                 refusal = self._required.report_refusal(headers)
                 await PlainTextResponse(refusal, 400, {REFUSAL_HEADER: refusal})(scope, receive, send)
             else:
                 current.set(of_call or current.get())  # the first includes the outer middleware
-                await serve_alone(self._app, scope, receive, check_and_send)
+                await serve_alone(self._app, scope, receive, send)
         finally:
             current.set(previous)
-
-    @staticmethod
-    def _report_unlisted(warning: str, scope: Scope) -> None:
-        """The middleware of a mounted application may list the path too."""
-        (own, own_path), *_ = lists = scope[PATH_LISTS]
-        if not any(required.match(*path, or_optional=True) for required, path in lists):
-            route, values = getattr(scope.get("route"), "path", ""), scope.get("path_params", {}).values()
-            own.report_unlisted(warning, scope["method"], own_path[0], route, values)
 
     async def _serve_callback(self, scope: Scope, receive: Receive, send: Send, steps: Steps, name: str) -> None:
         body, has_more = bytearray(), True
@@ -267,8 +248,8 @@ class JoinMiddleware:
 
     async def _serve_joined(self, scope: Scope, receive: Receive, send: Send, stack: contextlib.ExitStack) -> None:
         """`stack` ends after the response."""
-        joined = JoinedRequest(self._client, self._keys, read_request(scope, b""), self._unseen_writes, self._is_strict)
-        is_required = self._required.match(scope["path"], scope.get("root_path", ""))
+        request, is_required = read_request(scope, b""), self._required.match(scope["path"], scope.get("root_path", ""))
+        joined = JoinedRequest(self._client, self._keys, request, self._unseen_writes, self._is_strict, is_required)
         messages: list[Message] = []
 
         async def keep(message: Message) -> None:
@@ -285,17 +266,11 @@ class JoinMiddleware:
             current.set(joined.scope)  # another thread may have begun it
             if joined.watch is not None and not self._is_async:
                 stack.enter_context(joined.watch.share_loop())
-            try:
-                await self._app(scope, receive, keep)
-            finally:
-                if joined.tx is not None:  # another thread may end it
-                    joined.tx._callers.discard(identify_caller())
+            await self._app(scope, receive, keep)
             start: Message = next((message for message in messages if "status" in message), {"status": 500})
             location = Headers(raw=list(start.get("headers", ()))).get("location", "")
             route = getattr(scope.get("route"), "path", "without a route" if "endpoint" in scope else "")
-            await self._run(joined.finish(start["status"], location, route, is_required))
-            if joined.unlisted_warning:
-                self._report_unlisted(joined.unlisted_warning, scope)
+            await self._run(joined.finish(start["status"], location, route))
 
         try:
             try:
@@ -326,7 +301,4 @@ class JoinMiddleware:
 
     async def _join(self, tx: Any, before: Stack, after: Stack) -> None:
         if self._engines:
-            from .sqlalchemy.joined_sessions import join_engines
-
-            install_hooks("._integrations.sqlalchemy.joined_connections")
-            await join_engines(tx, self._engines, before, after)
+            await self._join_engines(tx, self._engines, before, after)

@@ -4,13 +4,11 @@ import base64
 import contextlib
 import dataclasses
 import hashlib
-import json
 import re
 from collections.abc import Mapping
 from typing import Any
 
 from .._base import json as _json
-from .._base.scope import report_doubt
 from .._errors import Error
 
 NAME_BYTES_MAX = 128
@@ -37,10 +35,6 @@ FIELDS: dict[str, type] = {
     "headers": Mapping,
     "steps": object,
 }
-ENCODED_TWICE = (
-    "send() has encoded a str that holds JSON as a JSON string: to send the text as it is, pass "
-    'content_type="application/json"'
-)
 
 
 def check_headers(headers: Mapping[Any, Any]) -> None:
@@ -87,13 +81,6 @@ def find_ordering_key(key: bytes) -> str | None:
     return None
 
 
-def warn_of_json_text(payload: object) -> None:
-    if isinstance(payload, str) and payload.lstrip()[:1] in ("{", "["):
-        with contextlib.suppress(ValueError, RecursionError):
-            json.loads(payload)
-            report_doubt(ENCODED_TWICE)
-
-
 @dataclasses.dataclass
 class Message:
     url: str
@@ -127,7 +114,6 @@ def create_message(url: str, payload: object, key: object, fields: Mapping[str, 
     elif isinstance(payload, str) and content_type is not None:
         message.value = payload.encode()
     elif payload is not None:
-        warn_of_json_text(payload)
         message.payload, message.value = payload, _json.encode(payload)
     if len(message.value.encode() if isinstance(message.value, str) else message.value or b"") > VALUE_BYTES_MAX:
         raise Error("TOO_LARGE", "payload: it has more than 1 MiB")

@@ -8,27 +8,20 @@ Without a usable table, `_outbox_prepared` sends the message.
 """
 
 import asyncio
-import collections
 import contextlib
-import functools
-import importlib
 import re
-import sys
 import threading
 import time
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Literal, Protocol, cast
 
 from .._base.blocking import is_blocking, make_blocking, run
 from .._base.call import Call
-from .._base.scope import current, get_transaction, install_framework_hooks, log, report_doubt, warn_once
-from .._databases.database import Database, list_classes
-from .._databases.enclosing import check_sent_messages
+from .._base.inspection import load_diagnostics, report_event
+from .._base.integrations import find_integration, list_integrations
+from .._base.scope import log, warn_once
+from .._databases.database import Database
 from .._databases.local import enlisted
-from .._databases.mysql import MySql
 from .._databases.postgresql import PostgreSql
-from .._diagnostics.driver_writes import watch_commits, watch_drivers
-from .._diagnostics.missed_rows import MissedRows, forget_message, get_outside_transaction
 from .._errors import Error, OutcomeUnknown
 from .._protocol.transport import quote
 from .message import Message, create_message
@@ -39,22 +32,6 @@ if TYPE_CHECKING:
     from .._transactions.client import AsyncClient, BaseClient, Client
 
 NO_TRANSACTION = "send() needs an open transaction, but the connection commits each statement by itself"
-ENDED_BY_CALL = (
-    "a message follows a procedure or statement that has ended the transaction, so it is sent apart from the earlier "
-    "writes: leave both to the transaction, and let the procedure signal its error"
-)
-EARLY_WRITE = (
-    "a message follows a write on the raw connection of asyncpg, which has committed by itself because SQLAlchemy "
-    "begins its transaction with its own first statement: run one through the session first"
-)
-MISSED = (
-    "an update has added to or subtracted from no row of {}, or has failed, but the message of its transaction is "
-    "sent: check its number of rows and raise an exception, or commit the transaction in assent.outside()"
-)
-UNFLUSHED_KEY = (
-    "send() has got key=None while a new object has not been flushed.  If the key is its id, the message has no key "
-    "and no order: flush first, or omit `key`"
-)
 TRACEPARENT = re.compile(r"00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}")
 TRACESTATE = re.compile(r"[ -~]{1,512}")
 # How long the cluster may take before the database's own record of the table is used.
@@ -68,39 +45,8 @@ UNAVAILABLE = ("UNREACHABLE", "NO_LEADER", "NOT_LEADER", "BUSY", "SHUTDOWN", "ST
 # The table passes to another cluster, and takes rows all the while.
 UNAVAILABLE_OR_MOVING = (*UNAVAILABLE, "NAMESPACE_CLOSED", "NAMESPACE_MOVED")
 
-# What an outbox does if the ORM skips an UPDATE in a transaction that sends a message with a key.
+# With "fail", the diagnostics refuse an UPDATE that the ORM skips in a transaction that sends a message with a key.
 Unlocked = Literal["warn", "fail", "allow"]
-F = TypeVar("F", bound=Callable[..., Any])
-
-# The hashes of a global transaction with the URL or key of each recent message that waits for it.
-waiting_targets: collections.deque[int] = collections.deque(maxlen=4096)
-
-
-@functools.lru_cache(maxsize=4096)
-def get_key_resources(digest: int) -> set[str]:
-    """Those of the recent messages with this hash of a global transaction, URL and key."""
-    return set()
-
-
-def check_key_resource(url: str, key: str | None, resource: str) -> None:
-    if (tx := get_transaction()) is None:
-        return
-    (resources := get_key_resources(hash((tx.xid, url, key)))).add(resource)
-    if len(resources) > 1:
-        report_doubt(
-            "a transaction sends messages with one key through the outboxes of two databases, which deliver them in "
-            "any order: send them through one"
-        )
-
-
-def check_undoing_message(xid: str, url: str, key: str | None) -> None:
-    recent = waiting_targets.copy()
-    if hash((xid, url)) in recent or hash((xid, key)) in recent:
-        report_doubt(
-            "a compensation or cancel sends a message, but the rollback deletes that of its step, so a consumer gets "
-            "only the second.  If they describe changes, send both with independent=True, or none in the "
-            "compensation.  If they describe the current state, send the second with independent=True"
-        )
 
 
 class Pending:
@@ -112,24 +58,10 @@ class Pending:
         self.keys: set[str | None] = set()  # of its rows
         self.unstamped: dict[str, list[str]] = {}  # xids by table
         self.prepared: list[Prepared] = []
-        self.is_of_block = False
         self._requeued = 0
 
     def has_last_step(self) -> bool:
         return bool(self.unstamped) or any(message.has_key for message in self.prepared[self._requeued :])
-
-    def check_commit(self, hooks: str, own: object) -> None:
-        """Call it before the commit.  The other transactions of a block's thread may be part of that block."""
-        forget_message(self.database.connection)
-        if (self.tables or self.prepared) and not self.is_of_block and id(self.database.connection) not in enlisted:
-            check_sent_messages(hooks, own)
-            known = get_outside_transaction(self.database.connection)
-            for loss in sorted(known.losses):
-                report_doubt(loss)
-            tables, known.missed = known.missed.list_tables(), MissedRows()
-            for table in tables:
-                if (scope := current.get()) is None or not scope.is_deliberate:
-                    report_doubt(MISSED.format(table))
 
     async def before_commit(self) -> None:
         """Call it after the transaction's last statement.  If it fails, roll back.  It may be repeated."""
@@ -140,7 +72,6 @@ class Pending:
 
     async def after_end(self) -> None:
         """Never raises an Exception."""
-        forget_message(self.database.connection)
         for outbox, table in self.tables.items():
             outbox._notify_leader(table)
         await submit_all(self.prepared)
@@ -149,52 +80,21 @@ class Pending:
 class FrameworkSender(Sender, Protocol):
     async def flush(self) -> None: ...
 
-    def has_object_without_id(self) -> bool: ...
-
-    def watch_updates(self, report: Callable[[str], None]) -> None:
-        """Report each UPDATE that the ORM skips for a row without a lock, in all of the open transaction."""
-
     def get_pending(self) -> Pending:
         """That of the open transaction, whose end calls its methods."""
 
 
 async def open_sender(handle: object, resource: str) -> FrameworkSender:
-    packages = {package for package, _ in list_classes(handle)}
-    if "sqlalchemy" in packages:
-        from .._integrations.sqlalchemy.outbox import open_session
-
-        return await open_session(handle, resource)
-    if "django" in packages or (isinstance(handle, str) and "django.db" in sys.modules):
-        from .._integrations.django.outbox import DjangoSender
-
-        return DjangoSender(handle)
-    raise TypeError("send() takes a SQLAlchemy session or a Django database; for a driver, see message_on_commit()")
+    if (integration := find_integration(handle)) is None:
+        raise TypeError("send() takes a SQLAlchemy session or a Django database; for a driver, see message_on_commit()")
+    return cast(FrameworkSender, await integration.open_sender(handle, resource))
 
 
 async def check_transaction(sender: Sender) -> None:
-    database = sender.database
-    if (known := get_outside_transaction(database.connection)).has_early_write:
-        warn_once(EARLY_WRITE)
-    if known.may_have_ended and not await database.has_transaction():
-        warn_once(ENDED_BY_CALL)
     if sender.database.is_autocommitting():
         await sender.query("select 1")  # some frameworks begin with the first statement
         if not await sender.database.has_transaction():
             raise ValueError(NO_TRANSACTION)
-
-
-def check_missing_key(send: F) -> F:
-    """Only a wrapper can tell an explicit None from the default."""
-
-    @functools.wraps(send)
-    async def send_checked(outbox: "BaseOutbox", /, transaction: object, *args: Any, **options: Any) -> Any:
-        xid = await send(outbox, transaction, *args, **options)
-        lacks_key = options.get("key", "") is None
-        if lacks_key and (await open_sender(transaction, outbox._resource)).has_object_without_id():
-            report_doubt(UNFLUSHED_KEY)
-        return xid
-
-    return cast(F, send_checked)
 
 
 class BaseOutbox:
@@ -207,15 +107,14 @@ class BaseOutbox:
         self._preparer = Preparer(self._transport, resource)
         self._table: Table | None = None
         with contextlib.suppress(ImportError):  # a send reports an unsupported version
-            install_framework_hooks()  # they must see the statements before the first send
-        if "asyncpg" in sys.modules:
-            watch_drivers()
+            for integration in list_integrations():
+                integration.prepare_outbox()
+        if unlocked == "fail":
+            load_diagnostics(unlocked)
         self._fallback_until = 0.0
         self._is_at_level_16 = False  # as far as it is known
         self._notify_at = 0.0
         self._tasks: set[asyncio.Task[None]] = set()
-        if "sqlalchemy.orm" in sys.modules:  # its listeners need to see the transaction before the first send
-            importlib.import_module("._integrations.sqlalchemy.outbox", "assent")
 
     async def _post(self, resource: str, verb: str, timeout: float | None) -> dict[str, Any]:
         try:
@@ -234,11 +133,6 @@ class BaseOutbox:
             f"the outbox of {self._resource} needs the cluster for each commit, and a restore of the cluster loses "
             f"the undelivered messages that are newer than its backup: {reason}"
         )
-
-    def _report_skipped_update(self, message: str) -> None:
-        if self._unlocked == "fail":
-            raise Error("INVALID", message)
-        warn_once(message)
 
     async def _create_table(self, sender: Sender) -> Table | None:
         """The cluster is asked first, since a table's record may be that of a cluster that no longer exists."""
@@ -319,7 +213,6 @@ class BaseOutbox:
                 self._warn_of_preparing("a transaction cannot see its table, as in an old snapshot or another database")
             return None
         pending.tables[self] = table
-        get_outside_transaction(sender.database.connection).has_drawn_position = isinstance(sender.database, PostgreSql)
         pending.keys.add(message.ordering_key)
         if message.ordering_key is not None and not isinstance(sender.database, PostgreSql):
             pending.unstamped.setdefault(table.name, []).append(xid)
@@ -372,7 +265,6 @@ class AsyncOutbox(BaseOutbox):
     def __init__(self, client: "AsyncClient", resource: str, *, unlocked: Unlocked = "warn") -> None:
         super().__init__(client, resource, unlocked)
 
-    @check_missing_key
     async def send(
         self,
         /,
@@ -394,25 +286,14 @@ class AsyncOutbox(BaseOutbox):
         is_independent = fields.pop("independent", False)
         message = create_message(url, payload, key, fields)
         sender = await open_sender(transaction, self._resource)
+        report_event("message", self, sender, message, payload, key)
         if key is not None:
-            if self._unlocked != "allow":
-                sender.watch_updates(self._report_skipped_update)
             await sender.flush()
-            check_key_resource(url, message.ordering_key, self._resource)
         await check_transaction(sender)
-        if isinstance(sender.database, MySql):
-            get_outside_transaction(sender.database.connection).has_message = True
-            kind: type = type(sender.database.connection)
-            watch_commits(kind)
         pending = sender.get_pending()
         if local := enlisted.get(id(sender.database.connection)):
             local.before_commit[pending] = pending.before_commit
-            pending.is_of_block = True  # Django reports the commit only after the block has released it
         parent = None if is_independent else self._find_parent(sender.database)
-        if parent is not None:
-            waiting_targets.extend(hash((parent.xid, target)) for target in (url, message.ordering_key or url))
-        elif local is not None and local.undone_xid and not is_independent:
-            check_undoing_message(local.undone_xid, url, message.ordering_key)
         branch = None if is_independent or local is None else local.xa_branch
         if xid := await self._send_row(sender, pending, message, awaited := parent or branch):
             return xid
@@ -430,7 +311,7 @@ class AsyncOutbox(BaseOutbox):
 class Outbox(BaseOutbox):
     """Sends messages from inside the transactions of the registered database `resource`.  Threads may share it.
 
-    unlocked  what to do if SQLAlchemy skips an UPDATE in a transaction that sends a message with a key
+    unlocked  "fail" refuses an UPDATE that SQLAlchemy skips in a transaction that sends a message with a key
     """
 
     def __init__(self, client: "Client", resource: str, *, unlocked: Unlocked = "warn") -> None:

@@ -13,11 +13,11 @@ from typing import Any, NamedTuple
 
 from .._base.blocking import shield
 from .._base.scope import log
-from .._databases.postgresql import PostgreSql
+from .._databases.postgresql import POSTGRESQL_LOCATION, PostgreSql
 from .._errors import Error, OutcomeUnknown
 from .._protocol.requests import REPORT_SECONDS, post_undecided
 from .._protocol.transport import Transport, quote
-from .table import MYSQL_LOCATION, POSTGRESQL_LOCATION, Sender, find_error_number
+from .table import MYSQL_LOCATION, Sender, find_error_number
 
 ER_NEWER_THAN_SNAPSHOT = 1412
 UNVERIFIED = "cannot verify that the connection is to {}, so it may lead to another database: {}"

@@ -9,20 +9,12 @@ from typing import Any, NamedTuple, Protocol
 from .._base import json as _json
 from .._base.call import Call
 from .._databases.database import Database
-from .._databases.postgresql import PostgreSql
+from .._databases.mysql import ER_DENIED, ER_UNUSABLE
+from .._databases.postgresql import POSTGRESQL_LOCATION, POSTGRESQL_SERVER, PostgreSql
 from .message import Message
 
 # As in node/databases/identify.c.
-POSTGRESQL_LOCATION = (
-    "(select system_identifier || ':' || oid from pg_catalog.pg_control_system(), pg_catalog.pg_database "
-    "where datname = current_database())"
-)
 MYSQL_LOCATION = "sha2(concat_ws(' ', hex(@@hostname), @@port, hex(@@datadir), hex(database())), 256)"
-# A database of a running server.  The location itself would cost each insert a read of the control file.
-POSTGRESQL_SERVER = (
-    "pg_catalog.encode(pg_catalog.timestamptz_send(pg_catalog.pg_postmaster_start_time()), 'hex') "
-    "|| pg_catalog.current_database()"
-)
 OWNERS = "assent_outboxes"
 COLUMNS = "xid, url, ordering_key, payload, payload_bytes, options, step_options, parent, parent_branch"
 POSTGRESQL_VALUES = ", ".join(
@@ -31,9 +23,6 @@ POSTGRESQL_VALUES = ", ".join(
 # Each row gets the next value of AUTO_INCREMENT.  One that a savepoint has rolled back leaves a row without a message.
 STAMP = "insert into {table} (xid, url) {rows} on duplicate key update position = values(position)"
 STAMP_ROWS_MAX = 1000
-# The table or a privilege is missing, or the table is newer than the transaction's snapshot.
-ER_DENIED = (1142, 1143)
-ER_UNUSABLE = (1146, 1412)
 
 
 class Sender(Protocol):

@@ -6,7 +6,6 @@ from typing import Any
 
 from .._base import json as _json
 from .._base.blocking import shield
-from .._base.handler_scope import check_new_xid
 from .._base.scope import log
 from .._errors import AlreadyCommitted, Error, OutcomeUnknown
 from .state import State, fetch_state, limit_wait_ms, parse_state
@@ -34,7 +33,6 @@ def check_urls(fields: Mapping[str, Any], **urls: object) -> None:
 
 
 async def begin_new(transport: Transport, path: str, **fields: Any) -> dict[str, Any]:
-    check_new_xid(fields.get("xid"))
     try:
         begun = await post_undecided(transport, path, **fields)
     except Error as refusal:

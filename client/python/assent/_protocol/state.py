@@ -3,35 +3,18 @@
 import contextlib
 import dataclasses
 import itertools
-import sys
 import time
-import weakref
 from collections.abc import Collection, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._base.blocking import sleep
 from .._base.call import Call
-from .._base.scope import warn_once
-from .._diagnostics.call_sites import is_application_code, is_own_frame
 from .._errors import Error
 from .transport import Transport, quote
 
 # A node waits this long for the end of a transaction; after that the client polls.
 NODE_WAIT_SECONDS = 5.0
 POLL_SECONDS_MAX = 0.5
-TRUE_ROLLBACK = (
-    "a State is true even if its transaction has rolled back, as this one has: compare its `status` with "
-    '"COMMITTED", or test it with `is not None`'
-)
-UNREAD_ROLLBACK = (
-    "a saga or tcc() has rolled back while the program waited for it, but the program has not read the State that "
-    "it returned: a rollback is not an exception, so check `status`"
-)
-UNFINISHED = (
-    "`wait` has ended before its saga, tcc() or message, which goes on.  Take its status neither for a success nor for "
-    "a failure, and ask state(xid) later.  A program that does so can submit without `wait`, and wait in state().  "
-    "`assentctl txn show XID` says which call fails, and why"
-)
 ROLLBACKS = "ROLLING_BACK", "ROLLED_BACK"
 
 
@@ -45,39 +28,6 @@ class State:
     outcome: str = ""
     results: Mapping[str, Any] = dataclasses.field(default_factory=dict)
     _has_unfinished_nested = False  # not a field, because applications serialize those
-
-    def __bool__(self) -> bool:
-        """Always true, because `if state:` may be a test for None."""
-        caller = sys._getframe().f_back if self.status in ROLLBACKS else None
-        if caller is not None and is_application_code(caller.f_code) and not is_own_frame(caller):
-            warn_once(TRUE_ROLLBACK)
-        return True
-
-    if not TYPE_CHECKING:  # a type checker would accept any attribute
-
-        def __getattribute__(self, name: str) -> Any:
-            if unread and name not in ("xid", "__class__"):
-                unread.discard(object.__getattribute__(self, "__dict__").get("xid"))
-            return object.__getattribute__(self, name)
-
-
-# The transactions whose rollback has been returned to the application, which has not read it yet.
-unread: set[str] = set()
-
-
-def watch_result(state: State) -> None:
-    """The application has waited for the end of what it has submitted, and is about to get `state`."""
-    if state.status not in ("COMMITTED", "ROLLED_BACK", "STOPPED"):
-        warn_once(UNFINISHED)
-    elif state.status == "ROLLED_BACK":
-        unread.add(state.xid)
-        weakref.finalize(state, report_unread, state.xid)
-
-
-def report_unread(xid: str) -> None:
-    if xid in unread:
-        unread.discard(xid)
-        warn_once(UNREAD_ROLLBACK)
 
 
 def parse_state(data: Mapping[str, Any]) -> State:

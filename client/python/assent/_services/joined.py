@@ -7,27 +7,18 @@ The caller has chosen the xid, so the cluster refuses a repeated request, and on
 """
 
 import contextlib
-import functools
 import re
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 from urllib.parse import unquote
 
 from .._base.call import Request, list_targets
-from .._base.handler import UnsuccessfulResponse, classify_exception
-from .._base.scope import Scope, Strict, current, log, warn_once
+from .._base.inspection import Strict, begin_inspection, inspect_work
+from .._base.response import UnsuccessfulResponse, classify_exception
+from .._base.scope import Scope, current, log, warn_once
 from .._databases.database import GUARD_TABLE
-from .._databases.overwrites import LOST_IN_REQUEST, Overwrites
-from .._databases.savepoints import explain_no_write, has_changes, has_work
-from .._diagnostics.unseen_writes import (
-    DECLARATION,
-    SEVERAL,
-    SNAPSHOT,
-    TABLES_HEADER,
-    Policy,
-    check_deferred_triggers,
-    list_views,
-)
+from .._databases.savepoints import has_changes, has_work
+from .._databases.tables import TABLES_HEADER, Policy
 from .._errors import Error, OutcomeUnknown, Refused
 from .._protocol.cluster import IDENTITY_HEADER
 from .._protocol.transport import quote
@@ -37,7 +28,6 @@ from .._transactions.global_block import run_global
 from .._transactions.lock_waits import LockWatch
 from .._transactions.transaction import AsyncTransaction, BaseTransaction, Transaction
 from .propagation import (
-    KEEPS_METHOD,
     NOT_FOUND,
     NOT_MODIFIED,
     OUTSIDE_HEADER,
@@ -47,7 +37,6 @@ from .propagation import (
     STEP_HEADER,
     VOTE_HEADER,
     Invitation,
-    keeps_path,
     names_path,
     verify_invitation,
 )
@@ -55,37 +44,9 @@ from .propagation import (
 Stack = contextlib.AsyncExitStack[bool | None]
 
 REFUSAL_CHARACTERS_MAX = 500
-REDIRECTED = (
-    "the joined request {} has written and responds with {}, which rolls that back, but its caller may commit "
-    "after following the redirect: respond with 303, unless the target repeats that work"
-)
 FOUND = (
     "a joined request has written and then responds with 302, which may also lead to a login or an error page: respond "
     "with 303 after a success, and with an error status after a failure"
-)
-UNDONE_COMMIT = (
-    "the joined request {} has committed a write and then responds with {}, which rolls that write back.  If it must "
-    "stay, as the record of a declined attempt, make it in assent.outside() with a new session or another alias"
-)
-NO_WRITE = (
-    "the joined request {} has left no write after a caught error, a rollback or an invalid form, but reports success, "
-    "so its caller commits: respond with an error status"
-)
-NO_CHANGE = (
-    "the joined request {} requires a transaction and reports success, but has changed no row in it, so its caller "
-    "commits alone: decline with an error status, and write only through the joined engines or aliases"
-)
-NO_HANDLER = (
-    "a joined request has reached no handler but reports success, so its caller commits alone: check the caller's "
-    "path and credentials, and let it pass a cache of responses, whose work may have been rolled back"
-)
-UNLISTED = (
-    "the joined request {} writes, but its path does not require a transaction, so a request that loses its header "
-    "commits by itself."
-)
-IDLE = (
-    "the joined request {} reports success without a write or a step, so its caller commits alone.  Decline with an "
-    "error status; a lookup needs no transaction."
 )
 REPEATED = (
     "this request has been delivered before, so an HTTP client or proxy has probably retried it, as after a 503 or a "
@@ -109,7 +70,8 @@ class JoinedRequest:
 
     tx: BaseTransaction | None = None
     scope: Scope | None = None
-    unlisted_warning = ""  # after the vote: what to report if the path is neither required nor optional
+    status = 0  # of a response that votes for the commit
+    route = ""  # empty if the request has reached no handler
 
     def __init__(
         self,
@@ -118,7 +80,9 @@ class JoinedRequest:
         request: Request,
         unseen_writes: Policy,
         is_strict: Strict,
+        is_required: bool,
     ) -> None:
+        self.is_required = is_required
         self._unseen_writes = unseen_writes
         self.watch: LockWatch | None = None
         self._is_strict = is_strict
@@ -126,12 +90,12 @@ class JoinedRequest:
         self._stack = contextlib.AsyncExitStack()
         self._client = client
         self._keys = keys
-        self._request = request
+        self.request = request
 
     async def begin(self, join: Callable[[Any, Stack, Stack], Awaitable[None]], is_deferred: bool = False) -> None:
         """`join` gets the transaction, a stack that ends before it, and one that ends after it.  Raises Refused."""
         try:
-            invitation = verify_invitation(self._request, self._keys)
+            invitation = verify_invitation(self.request, self._keys)
             await self._check_cluster(invitation)
             transport = self._client._transport
             kind: type[BaseTransaction] = AsyncTransaction if isinstance(self._client, AsyncClient) else Transaction
@@ -159,21 +123,14 @@ class JoinedRequest:
                         local.share()
                     await stack.enter_async_context(watch.start())
                 tx._tables.policy = self._unseen_writes
-                tx._tables.add_unseen(self._request.headers.get(TABLES_HEADER))
-                for _, resource, local in tx._members:
-                    await tx._tables.inspect(local, resource, self._request.method not in SAFE_METHODS)
-                    assert local.markers is not None
-                    local.markers.preceding.append(functools.partial(tx._tables.inspect_names, local, resource))
-                    if self._unseen_writes != "allow":
-                        local.watch_overwrites(Overwrites(await list_views(local), LOST_IN_REQUEST))
-                tx._tables.check_listeners(one for member in tx._members for one in member.local.list_listeners())
-                tx._scope.has_declared_work = False  # the joins have used outside()
+                tx._tables.add_unseen(self.request.headers.get(TABLES_HEADER))
+                await begin_inspection(self)
                 self._stack = stack.pop_all()
         except Exception as error:
             raise self._refuse("cannot join the transaction", error, 409) from error
 
     def _list_paths(self) -> set[str]:
-        return {unquote(target.partition("?")[0]) for target in list_targets(self._request)}
+        return {unquote(target.partition("?")[0]) for target in list_targets(self.request)}
 
     def _has_redirected_after_work(self, status: int, location: str) -> bool:
         """A redirect also stands for a refusal."""
@@ -186,85 +143,37 @@ class JoinedRequest:
             and has_changes(scope)
         )
 
-    def _has_committed_write(self) -> bool:
-        """In the application's view.  A session that is still open may not have done so."""
-        assert self.tx is not None
-        owners = [member.local.owner for member in self.tx._members]
-        idle = [owner for owner in owners if not getattr(owner, "in_nested_transaction", bool)()]
-        return any(explain_no_write(self.tx._scope, owner) is None for owner in idle)
-
     def _is_mere_lookup(self) -> bool:
         """Whether its rollback loses nothing, and it cannot have missed a write of its transaction."""
         assert self.tx is not None
         tx = self.tx
-        if self._request.method not in SAFE_METHODS or has_work(tx._scope) or tx._has_children:
+        if self.request.method not in SAFE_METHODS or has_work(tx._scope) or tx._has_children:
             return False
         return not any(
             local.has_hidden_write or local.has_hooks() or tx._tables.hides_write(resource)
             for _, resource, local in tx._members
         )
 
-    def _check_work(self, route: str, is_required: bool) -> None:
-        """A lookup may be a POST, but its path has no reason to require a transaction."""
-        assert self.tx is not None
-        scope, members = self.tx._scope, [member.local for member in self.tx._members]
-        if self._request.method in SAFE_METHODS or scope.failure or has_work(scope):
-            return
-        if any(local.has_hidden_write for local in members):
-            return
-        has_later_work = any(local.has_hooks() or local.before_commit for local in members)
-        if scope.has_invalid_form or any(one.kind in ("failed statement", "write") for one in scope.effects[-1]):
-            message = NO_WRITE
-        elif scope.has_declared_work or has_later_work:
-            return
-        elif is_required:
-            message = NO_CHANGE
-        else:
-            if not route and not any(local.has_statements for local in members):  # a middleware may copy ASGI's scope
-                scope.doubts.add(NO_HANDLER)
-            elif self._unseen_writes != "allow":
-                self.unlisted_warning = IDLE
-            return
-        self.tx._tables.report(message.format(f"{self._request.method} {route}"), may_refuse=False)
-
-    async def finish(self, status: int, location: str, route: str, is_required: bool) -> None:
-        """Vote for a successful response, and roll back for any other.  Raises Refused if the vote fails.
-
-        `route` is empty if the request has reached no handler.
-        """
+    async def finish(self, status: int, location: str, route: str) -> None:
+        """Vote for a successful response, and roll back for any other.  Raises Refused if the vote fails."""
         assert self.tx is not None
         is_success = 200 <= status < 300 or status == NOT_MODIFIED
         if not is_success and not self._has_redirected_after_work(status, location):
-            if status in KEEPS_METHOD and has_work(self.tx._scope) and not keeps_path(location, self._list_paths()):
-                warn_once(REDIRECTED.format(route, status))
-            if 400 <= status < 500 and self._unseen_writes != "allow" and self._has_committed_write():
-                warn_once(UNDONE_COMMIT.format(f"{self._request.method} {route}", status) + DECLARATION)
             is_lookup = status == NOT_FOUND and self._is_mere_lookup()
             await self.roll_back(UnsuccessfulResponse())
             if is_lookup and not self.headers:
                 self.headers[VOTE_HEADER] = f"{self.tx.xid}=empty"
             return
-        for _, resource, local in self.tx._members:
-            shares_snapshot = (local.writing_transactions or local.transactions) > 1 and local.has_snapshot()
-            transactions = local.transactions if local.has_hooks() else local.writing_transactions
-            if shares_snapshot or transactions > 1:
-                message = SEVERAL.format(f"{self._request.method} {route}", resource) + SNAPSHOT * shares_snapshot
-                self.tx._tables.report(message, may_refuse=shares_snapshot and not local.is_autocommit)
-            if local.transactions > local.writing_transactions > 0 and self.tx._tables.policy != "allow":
-                with self.tx._scope.doubts.collect():
-                    await check_deferred_triggers(local)
+        self.status, self.route = status, route
         if status == 302:
             self.tx._scope.suspect(FOUND)
-        elif status == 303 and not route:  # a middleware may have logged its refusal
-            self.tx._scope.doubts.add(NO_HANDLER)
         if exception := self.tx._scope.exception:
             message = f"the handler of a joined request has raised {exception}, which became a successful response"
             if self._is_strict or isinstance(self.tx, DeferredTransaction):
                 self.tx._fail(message)
             else:  # it may stand for work that was done before
                 warn_once(f"{message}, and the request may still commit: the strict setting makes this an error")
-        else:
-            self._check_work(route, is_required)
+        await inspect_work(self)
         try:
             await self._stack.aclose()
         except Exception as error:
@@ -272,8 +181,6 @@ class JoinedRequest:
             raise self._refuse("cannot vote for the commit", error, 500) from error
         self.headers[VOTE_HEADER] = f"{self.tx.xid}=commit"
         self.headers |= self.tx._tables.format_header(is_response=True)
-        if TABLES_HEADER in self.headers:  # a step refuses a request without a transaction itself
-            self.unlisted_warning = UNLISTED
         if any(effect.kind == "step" for effect in self.tx._scope.effects[-1]):
             self.headers[STEP_HEADER] = "true"
         if write := self.tx._scope.outside_write:
@@ -298,7 +205,7 @@ class JoinedRequest:
 
     async def _check_cluster(self, invitation: Invitation) -> None:
         """Callers and clusters before 0.4 have no identity."""
-        theirs = self._request.headers.get(IDENTITY_HEADER)
+        theirs = self.request.headers.get(IDENTITY_HEADER)
         if theirs and await self._client._transport.fetch_identity() not in (None, theirs):
             with contextlib.suppress(Error):  # the namespace may have moved, and any request follows it
                 await self._client._transport.request("GET", f"transaction/status/{quote(invitation.parent)}", {})

@@ -3,26 +3,17 @@
 import contextlib
 import secrets
 import time
-from collections.abc import Callable, Iterator, MutableMapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Iterator, MutableMapping, Sequence
+from typing import NamedTuple
 from urllib.parse import unquote_plus
 
 import httpx
 
-from .._base.scope import (
-    SERVICES,
-    Block,
-    Spawned,
-    background,
-    current,
-    find_watching_scope,
-    get_transaction,
-    warn_once,
-    warn_or_refuse,
-)
+from .._base.inspection import report_event
+from .._base.keys import Key, read_keys
+from .._base.scope import current, get_transaction
 from .._databases.savepoints import record_call
-from .._diagnostics.plain_requests import find_address, listed
-from .._diagnostics.unseen_writes import TABLES_HEADER
+from .._databases.tables import TABLES_HEADER
 from .._errors import Error, OutcomeUnknown
 from .._protocol.cluster import IDENTITY_HEADER
 from .._transactions.transaction import BaseTransaction
@@ -38,11 +29,9 @@ from .propagation import (
     TRANSACTION_HEADER,
     VOTE_HEADER,
     Invitation,
-    Key,
     format_invitation,
     keeps_path,
     names_path,
-    read_keys,
 )
 
 Headers = MutableMapping[str, str]
@@ -50,25 +39,9 @@ Headers = MutableMapping[str, str]
 # Of a request in a transaction without a timeout.  It ends with the request's vote.
 TIMEOUT_MS = 60_000
 REDIRECTS = (301, 302, 303, 307, 308)
-UNDONE_TWICE = (
-    "a compensation sends a request to a listed service.  The step's own requests were part of the transaction, and "
-    "are undone already: remove this request, or send both in assent.outside()"
-)
-CUT_BODY = (
-    "the body of a response has failed after its request had done its work, and that work commits: let the exception "
-    "leave the transaction, unless the request may count as done"
-)
-IDLE_TARGET = (
-    "{} has reported success without a write, after a redirect from another path.  If it is a login or error page, the "
-    "caller commits alone: do not let the client follow that redirect"
-)
 UNREPEATED = (
     "{}, and was not repeated with the same method and body.  If that service does not join, its work may have been "
     "committed"
-)
-UNLISTED = (
-    "an intercepted client sends a request to a URL that is not listed, and a rollback will not undo it: list that "
-    "service, or send the request in assent.outside()"
 )
 
 
@@ -138,7 +111,7 @@ class ServiceCall:
         except Exception:
             if (last := self._find_last())._has_work:
                 self._tx._unrepeatable.append(last._message.identify())
-                self._tx._scope.warn_before_commit(CUT_BODY)
+                report_event("cut body", self._tx)
             raise
 
     async def check(self, status: int, headers: Headers) -> OutcomeUnknown | None:
@@ -150,12 +123,11 @@ class ServiceCall:
         if (is_success or status in (*SEE_OTHER, NOT_MODIFIED)) and vote == f"{self.xid}=commit":
             if write := headers.get(OUTSIDE_HEADER):
                 self._tx._scope.tolerate_write(f"in {self._name}, {write}")
-            self._tx._tables.add_unseen(headers.get(TABLES_HEADER), self._message.name_service())
             if TABLES_HEADER in headers:
                 self._tx._commit_order.record_request()
             self._has_work = reports_work(headers)
-            if not self._has_work and self._has_moved(str(self._message.url)):
-                self._tx._scope.doubts.add(IDLE_TARGET.format(self._name))
+            report_event("vote", self, headers)
+            self._tx._tables.add_unseen(headers.get(TABLES_HEADER), is_vote=True)
             if STEP_HEADER in headers:
                 await record_call(self._scope, "step", f"a step of {self._name}")
             elif self._has_work or self._message.may_write():
@@ -200,25 +172,6 @@ def reports_work(headers: Headers) -> bool:
     return TABLES_HEADER in headers or STEP_HEADER in headers
 
 
-def decode_body(decode: Callable[..., Any], response: Any, /, **options: Any) -> Any:
-    """Replaces `json()`.  The application may take its error for that of the request, and try another service."""
-    try:
-        return decode(response, **options)
-    except ValueError:
-        if (tx := get_transaction()) is not None and response.content and reports_work(response.headers):
-            tx._scope.warn_before_commit(CUT_BODY)
-        raise
-
-
-def check_unjoined(headers: Headers) -> None:
-    """These are of the response to a request without a transaction.  Its sender may ignore the status."""
-    if headers.get(REFUSAL_HEADER, "").startswith("this path requires a transaction"):  # also in Java
-        warn_once(
-            "a service has refused a request with 400, because it was sent outside a transaction, as from a hook or "
-            "assent.outside(), to a path that requires one: send it in the block"
-        )
-
-
 def list_open_calls() -> list[ServiceCall]:
     children = () if (tx := get_transaction()) is None else tx._list_unvoted()
     return [child for child in children if isinstance(child, ServiceCall)]
@@ -240,10 +193,6 @@ def is_within(url: httpx.URL, service: httpx.URL) -> bool:
     return is_same_origin and f"{url.path}/".startswith(f"{service.path.rstrip('/')}/")
 
 
-def is_alias(url: httpx.URL, service: httpx.URL) -> bool:
-    return url.port == service.port and {url.host, service.host} == {"localhost", "127.0.0.1"}
-
-
 class Services:
     """Those whose requests a client makes part of the transaction."""
 
@@ -254,7 +203,6 @@ class Services:
         self._urls = [parse_service(address) for address in ([addresses] if isinstance(addresses, str) else addresses)]
         if not self._urls:
             raise ValueError("no service is named")
-        listed.update(find_address(url) for url in self._urls if url.path == "/")  # a gateway has other services too
 
     async def continue_call(self, message: Message) -> ServiceCall | None:
         """For each request that a client sends for one of the application's.  One for a token does not join."""
@@ -273,38 +221,15 @@ class Services:
         if headers.pop(TRANSACTION_HEADER, None):  # of an earlier attempt, or copied from an incoming request
             headers.pop(IDENTITY_HEADER, None)
             headers.pop(TABLES_HEADER, None)
-        scope = current.get() or background
-        is_cancel = isinstance(scope, Block) and scope.step is not None and scope.step.op == "cancel"
-        if is_cancel and message.may_write() and any(is_within(url, service) for service in self._urls):
-            warn_or_refuse(scope, UNDONE_TWICE, is_due=True)
-        if scope.tx is None and scope is not background and not isinstance(scope, Spawned):
-            if isinstance(scope, Block) and message.may_write():
-                scope.called_service = message.name_service()
-                scope.has_called_listed |= any(is_within(url, service) for service in self._urls)
-            if scope.tables is not None:
-                scope.tables.check_outside(message.name_service())
+        is_listed = any(is_within(url, service) for service in self._urls)
+        report_event("request", message, is_listed)
+        if (tx := get_transaction()) is None:
             return None
-        may_write, repeated = message.may_write(), find_repeated_call(message)
-        if not any(is_within(url, service) for service in self._urls):
-            if repeated is not None and scope.tx is not None:
-                if may_write:
-                    raise scope.tx._fail(
-                        f"a {method} was redirected to {url.netloc.decode()}, at a URL that is not listed"
-                    )
-                scope.tx._accept_vote(repeated)
-            if may_write and scope.tx is not None and scope.step is None:
-                warn_or_refuse(scope, UNLISTED, is_due=True)
-            elif scope.tx is not None and any(is_alias(url, service) for service in self._urls):
-                warn_once(UNLISTED)
-            elif may_write and isinstance(scope, Block):  # of a step
-                scope.called_service = message.name_service()
-            return None
-        if (tx := scope.tx) is None:
-            name = message.name_service()
-            if may_write and find_watching_scope(SERVICES, lambda: name) is background:
-                background.record_write(name)
-            elif may_write and isinstance(scope, Spawned):
-                scope.check_request(name)
+        repeated = find_repeated_call(message)
+        if not is_listed:
+            if repeated is not None and message.may_write():
+                raise tx._fail(f"a {method} was redirected to {url.netloc.decode()}, at a URL that is not listed")
+            tx._accept_vote(repeated)
             return None
         if tx._unrepeatable and message.identify() in tx._unrepeatable:
             raise tx._fail(f"a {method} has done its work before its response failed: repeat the entire transaction")

@@ -2,7 +2,6 @@
 
 import hashlib
 import hmac
-import os
 import re
 from collections.abc import Collection, Container, Iterable, Sequence
 from typing import NamedTuple
@@ -23,17 +22,13 @@ NOT_MODIFIED = 304
 NOT_FOUND = 404
 KEEPS_METHOD = (307, 308)
 SEE_OTHER = (302, 303)  # a handler may respond with these after it has done its work
-KEY_BYTES_MIN = 32
 TIMEOUT_MS_MAX = 999_999_999
 FORMAT = re.compile(
     r"(xid=(xa-[0-9a-f]{32}),parent=([A-Za-z0-9._~%-]{1,384}),incarnation=([0-9a-v]{16}|),timeoutMs=([1-9][0-9]{0,8}))"
     r",v1=([0-9a-f]{64})"
 )
 OPTIONAL = "optional:"
-EXAMPLE = ["/credit", "/stock/**", f"{OPTIONAL}/orders"]
-LIST_PATH = f' List the path in `required` or ASSENT_REQUIRED, after "{OPTIONAL}" if it needs no transaction'
-ENTRIES_MAX = 10  # that the warnings of one route name
-NO_TRANSACTION = "{} has no transaction, so it commits even if its sender rolls back."
+EXAMPLE = ["/credit", "/stock/**"]
 LISTED_PARTICIPANT = (
     "this path requires a transaction, but a participant's call has none: remove the path from `required` or "
     "ASSENT_REQUIRED"
@@ -43,8 +38,6 @@ REQUIRED = re.compile(rf"(?:{OPTIONAL})?(?!.*/\.[*+])/[^?\\\[\]^|]*(?<!\$)")
 # As in the routes of FastAPI and Django.
 PARAMETER = re.compile(r"\{[^/}]*\}|<[^/>]*>")
 PATH_PARAMETER = re.compile(r"\{\w+:path\}|<path:\w+>")
-
-Key = str | bytes | Sequence[str | bytes]
 
 
 class Invitation(NamedTuple):
@@ -56,33 +49,16 @@ class Invitation(NamedTuple):
     timeout_ms: int
 
 
-def read_keys(key: Key | None) -> list[bytes]:
-    """The first key signs, and all verify."""
-    key = os.environ.get("ASSENT_PROPAGATION_KEY", "") if key is None else key
-    texts = [
-        text.encode() if isinstance(text, str) else text for text in ([key] if isinstance(key, str | bytes) else key)
-    ]
-    keys = [part.strip() for part in b",".join(texts).split(b",")]
-    if any(len(part) < KEY_BYTES_MIN for part in keys):
-        raise ValueError(
-            f"set ASSENT_PROPAGATION_KEY to a secret of at least {KEY_BYTES_MIN} characters that the services share, "
-            "such as the output of: openssl rand -hex 32"
-        )
-    return keys
-
-
 class RequiredPaths:
     """The paths that are served only within a transaction.  `*` matches within a segment, `**` any number of them."""
 
     def __init__(self, patterns: Sequence[str] | None) -> None:
-        """An empty list declares all paths optional.  With None, the application has not considered them."""
-        entries = [] if patterns is None else list(patterns) or [f"{OPTIONAL}/**"]
+        """An entry with the prefix `optional:` has no effect."""
+        entries = [] if patterns is None else list(patterns)
         for one in [patterns] if isinstance(patterns, str) else entries:
             if isinstance(patterns, str) or not isinstance(one, str) or not REQUIRED.fullmatch(one):
                 raise ValueError(f"the required paths must be a list such as {EXAMPLE}, and cannot be or have {one!r}")
-        self._reported: dict[tuple[str, str, str], set[str]] = {}
         self._required = self._compile(one for one in entries if not one.startswith(OPTIONAL))
-        self._listed = self._compile(one.removeprefix(OPTIONAL) for one in entries)
 
     @classmethod
     def _compile(cls, paths: Iterable[str]) -> list[re.Pattern[str]]:
@@ -97,21 +73,6 @@ class RequiredPaths:
     def _translate(segment: str) -> str:
         return "(?:/[^/]+)*" if segment == "**" else "/" + "[^/]*".join(map(re.escape, re.split(r"\*+", segment)))
 
-    def expects_entry(self, method: str, headers: Container[str]) -> bool:
-        """For a request without a transaction.  A participant's call is meant to commit by itself."""
-        return bool(self._listed) and method not in SAFE_METHODS and OP_HEADER not in headers
-
-    def report_unlisted(self, warning: str, method: str, path: str, route: str, values: Iterable[object]) -> None:
-        """The warning names the entry to add, which is the path with `*` for the `values` of its route's parameters.
-
-        The route alone would lack the prefixes of its routers, or be a regular expression.
-        """
-        texts, known = set(map(str, values)), self._reported.setdefault((warning, method, route), set())
-        entry = "/" + "/".join("*" if one in texts else quote(one, errors="replace") for one in self._split(path))
-        if len(known) < ENTRIES_MAX:  # a value may differ from its segment
-            known.add(entry)
-            warn_once(f"{warning.format(f'{method} {entry}')} {LIST_PATH}")
-
     def report_refusal(self, headers: Container[str]) -> str:
         """A client that is not intercepted may ignore the response.  Return its text."""
         if OP_HEADER in headers:
@@ -123,12 +84,11 @@ class RequiredPaths:
         )
         return f"this path requires a transaction, but the request has no {TRANSACTION_HEADER} header"
 
-    def match(self, path: str, prefix: str, or_optional: bool = False) -> bool:
+    def match(self, path: str, prefix: str) -> bool:
         """`path` is decoded.  It counts with and without the prefix under which the application is published."""
-        patterns = self._listed if or_optional else self._required
-        forms = {path, path.removeprefix(prefix), prefix + path} if patterns else ()
+        forms = {path, path.removeprefix(prefix), prefix + path} if self._required else ()
         texts = ["".join(f"/{segment}" for segment in self._split(form)) for form in forms]
-        return any(pattern.fullmatch(text) for pattern in patterns for text in texts)
+        return any(pattern.fullmatch(text) for pattern in self._required for text in texts)
 
 
 def sign(key: bytes, fields: str, method: str, target: str) -> str:

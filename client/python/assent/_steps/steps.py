@@ -21,60 +21,23 @@ from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
 
 from .._base.blocking import BlockingContext, call_application
 from .._base.call import Call, Request, parse_call, read_headers, verify_signature
-from .._base.handler_scope import get_handler_scope
-from .._base.scope import (
-    LEVELS,
-    Block,
-    Spawned,
-    StepScope,
-    Strict,
-    current,
-    enter_scope,
-    get_transaction,
-    log,
-    report_doubt,
-    warn_once,
-)
+from .._base.inspection import LEVELS, Strict, begin_inspection, inspect_work, report_event
+from .._base.integrations import install_integrations
+from .._base.keys import Key, read_keys
+from .._base.scope import Block, StepScope, current, enter_scope, get_transaction, log
 from .._base.single_use import make_context
 from .._databases.database import GUARD_TABLE, check_table_name
 from .._databases.enclosing import check_inner_block
-from .._databases.local import Local, enlisted, is_connector, open_local
+from .._databases.local import Local, is_connector, open_local
 from .._databases.overwrites import Overwrites, RepeatableOverwrites, StaleRows
-from .._databases.rows import Rows, create_identity, lock_confirms, read_identity
+from .._databases.rows import Rows, create_identity, is_missing_table, lock_confirms, read_identity
 from .._databases.savepoints import check_losses, record_call
-from .._diagnostics.call_notes import HAS_HOOKS, compare_effects
-from .._diagnostics.missed_rows import MissedRows
-from .._diagnostics.replaced_values import ReplacedValues
-from .._diagnostics.step_audit import (
-    Work,
-    check_missed_rows,
-    check_missing_row,
-    committed_branches,
-    compare_callback,
-    note_commit,
-    record_tables,
-    report_no_write,
-    watch_arguments,
-)
-from .._diagnostics.unseen_writes import list_views
 from .._errors import Error, Refused, add_note
 from .._participants.guarded_block import REFUSALS, GuardedBlock, run_alone, run_transaction
-from .._services.propagation import Key, read_keys
 from .._transactions.lock_waits import HELD_FOR_STEP, watch_step
 from .._transactions.transaction import BaseTransaction
 from . import values as _values
-from .databases import (
-    DjangoAlias,
-    check_database,
-    is_missing_table,
-    list_suspended,
-    name_database,
-    open_handle,
-    restore_locale,
-    restore_rounding,
-    store_locale,
-    store_rounding,
-)
+from .databases import StepDatabase, restore_rounding, store_rounding
 from .declaration import MARK, RESULT, Declaration, Function, check_name
 
 P = ParamSpec("P")
@@ -83,22 +46,7 @@ T = TypeVar("T")
 PATH = re.compile(r"/assent/steps/([^/]*)$")
 DONE = b'{"step":"done"}'
 LATE = "after the deadline; a step cannot change a row that its transaction has locked in a branch or an enclosing step"
-OTHER_KIND = (
-    "the step {} has changed between a saga's and a TCC's since an unfinished call, whose callback may now undo other "
-    "work: check that transaction's rows, and give such a step a new name"
-)
-OTHER_SCHEMA = (
-    "a callback of the step {} begins in another schema than the step did, and may change another tenant's rows: list "
-    "the variable that chooses the schema as context"
-)
-ENDED_EARLY = (
-    "the step {} commits after a rollback or deadlock has undone its earlier work, or a statement has committed that: "
-    "let errors pass, and run DDL before the step"
-)
-HAS_WRITTEN = "hasWritten"  # beside a step's result
-REPLACED = "replaced"  # the same
-RECORDS_ONLY = "recordsOnly"  # in the payload: the result has nothing else, and may be absent
-RESULT_BYTES_MAX = 60_000  # that leave space for those
+RECORDS_ONLY = "recordsOnly"  # in the payload: the result has only the records of the diagnostics, and may be absent
 STALE_ATTEMPTS = 3
 BODY_BYTES_MAX = 8 << 20
 UNREGISTERED = Call(xid="", branch="", op="try")
@@ -136,46 +84,56 @@ class MissingIdentity(Exception):
     """No step has run in the database yet."""
 
 
+@dataclasses.dataclass
+class Work:
+    """One run of a step's function or callback in a local transaction."""
+
+    steps: "Steps"
+    declaration: Declaration
+    local: Local
+    handles: tuple[object, ...]  # the arguments that precede the step's own
+    verdict: str = "RUN"
+    result: object = None
+    block: GuardedBlock | None = None
+    execution: "Execution | None" = None  # of the step's own function
+    payload: Mapping[str, Any] = dataclasses.field(default_factory=dict)  # of a callback, with the step's `kept`
+    kept: Mapping[str, Any] | None = None
+
+
 class Execution:
     """One call of a step."""
 
     def __init__(self, steps: "Steps", declaration: Declaration, arguments: Mapping[str, Any]) -> None:
-        declaration.check_reassignments()
-        declaration.check_inputs()
-        declaration.check_context(steps._context)
         self.declaration = declaration
         self.call: Call | None = None  # once it is registered
-        self._steps = steps
-        self._payload: dict[str, Any] = {
+        self.steps = steps
+        self.payload: dict[str, Any] = {
             "arguments": declaration.store_arguments(arguments),
             "confirms": "confirm" in declaration.callbacks,
             "context": steps._store_context(declaration),
-            **store_locale(declaration.database),
+            **declaration.database.store_locale(),
             **store_rounding(),
             **_values.store_names(list(arguments.values())),
         }
-        self._arguments = arguments
+        self.arguments = arguments
         self.kept: dict[str, Any] | None = None  # the result, in an object, because null would mean none
 
     def check_outcome(self, result: object) -> None:
         """Call it when the step's function has returned."""
         self.declaration.check_outcome(self.declaration.function, result)
-        if change := self.explain_change():
+        if change := self.declaration.explain_change(self.arguments, self.payload["arguments"]):
             raise Error("INVALID", change)
-
-    def explain_change(self) -> str:
-        return self.declaration.explain_change(self._arguments, self._payload["arguments"])
 
     def describe(self, branch: str) -> dict[str, Any]:
         """The fields of its registration."""
-        declaration, (base, keys) = self.declaration, self._steps._read_settings()
+        declaration, (base, keys) = self.declaration, self.steps._read_settings()
         url = f"{base}/assent/steps/{declaration.name}"
         return {
             "step": declaration.name,
             "cancel_url": url,
             "confirm_url": url if "confirm" in declaration.callbacks else None,
-            "payload": self._payload,
-            "keep_result": declaration.keeps_result or self._payload.get(RECORDS_ONLY),
+            "payload": self.payload,
+            "keep_result": declaration.keeps_result or self.payload.get(RECORDS_ONLY),
             "signing_key": derive_key(keys[0], declaration.name, branch),
             "timeout_ms": declaration.timeout_ms,
         }
@@ -184,10 +142,8 @@ class Execution:
         """Run a callback without waiting for the cluster's call, which is then a repetition."""
         assert self.call is not None
         if op in self.declaration.callbacks:
-            body = json.dumps({"payload": self._payload, "resultKind": "JSON", "result": self.kept}).encode()
-            await self._steps._run_callback(
-                self.declaration, dataclasses.replace(self.call, op=op, body=body), deadline
-            )
+            body = json.dumps({"payload": self.payload, "resultKind": "JSON", "result": self.kept}).encode()
+            await self.steps._run_callback(self.declaration, dataclasses.replace(self.call, op=op, body=body), deadline)
 
 
 class AsyncStep:
@@ -241,6 +197,7 @@ class Steps:
         self._is_serving = False
         self._strict: Strict = False  # of the middleware, which applies to callbacks
         all_steps.add(self)
+        install_integrations()
 
     def saga_step(
         self,
@@ -290,9 +247,10 @@ class Steps:
         database: object,
     ) -> Callable[..., Any]:
         database = self._database if database is None else database
-        takes_handle = not isinstance(database, DjangoAlias)
-        function = Function(original, takes_handle)
-        check_database(database, function.name, function.is_async)
+        database = database if isinstance(database, StepDatabase) else StepDatabase(database)
+        function = Function(original, takes_handle := database.passes_handle)
+        database.check(function.name, function.is_async)
+        install_integrations()  # a step may name a database of its own
         if isinstance(former_names, str):
             raise TypeError("former_names must be a list")
         names = [
@@ -385,19 +343,16 @@ class Steps:
         overwrites: Overwrites | None = None,
     ) -> AsyncIterator[Work]:
         """The table of guard rows and the database's identity are created when they are first missed."""
+        strict = self._strict if register is None and self._strict in LEVELS else True  # a step inherits its caller's
         for may_create in True, False:
-            work = await open_work(declaration, handle, deadline)
-            block = GuardedBlock(work.local, self._table, make_plain(call), before_commit=before_commit)
-            block.report_no_write = functools.partial(report_no_write, declaration, work)
-            work.local.written_tables, work.local.missed = {}, MissedRows(counts_all=True)
-            if overwrites is not None:
-                work.local.watch_overwrites(overwrites)
-            block.expects_change = declaration.expects_change()
+            work = await open_work(self, declaration, handle, deadline)
+            block = work.block = GuardedBlock(work.local, self._table, make_plain(call), before_commit=before_commit)
+            work.local.overwrites = overwrites if work.local.has_framework else None
             block.keeps_empty_work = declaration.always_compensates
             block.register = register and functools.partial(register, work.local)
             try:
-                async with block.run(None, True, None) as work.verdict:
-                    may_create, work.token = False, block.stored_token
+                async with block.run(None, strict, None) as work.verdict:
+                    may_create = False
                     yield work
                 return
             except Exception as error:
@@ -410,11 +365,6 @@ class Steps:
                 if not has_table:
                     await database.create_guard_table(self._table)
                 await create_identity(database, self._table)
-
-    def _watch_values(self, call: Call) -> ReplacedValues:
-        """Without settings, it is a test that sends nothing."""
-        key = self._settings[1][0] if self._settings else b""
-        return ReplacedValues(functools.partial(derive_key, key, call.branch))
 
     async def _flag_failed_hook(self, handle: object, call: Call) -> None:
         """A repetition would find the callback done, and would not run its hooks."""
@@ -438,67 +388,44 @@ class Steps:
         async def register(local: Local) -> Call:
             if (identity := await read_identity(local.database, self._table)) is None:
                 raise MissingIdentity
-            if local.has_framework:
-                local.watch_overwrites(overwrites := Overwrites(await list_views(local), checks_sql=True))
-                overwrites.loaded_earlier = tx._loaded
-                if step_scope.is_pedantic and not declaration.keeps_result:  # or another instance would accept more
-                    execution._payload[RECORDS_ONLY] = True
-            execution._payload["identity"] = identity
-            execution._payload |= await local.read_schemas()
+            execution.payload["identity"] = identity
+            execution.payload |= await local.read_schemas()
             step_scope.step = await tx._register_step(execution)
             step_scope.step_databases = (*scope.step_databases, local.database)
-            local.replaced = self._watch_values(step_scope.step)
             return make_plain(step_scope.step)
 
         async def keep_result() -> None:
-            if change := execution.explain_change():  # by the flush, whose generated values a callback may not need
-                report_doubt(change)
-            if declaration.expects_change():
-                check_missed_rows(declaration, "function", work.local)
-            await record_tables(declaration, step_scope, work.local, self._table)
-            if work.local.replaced and not work.local.has_hidden_write:
-                records.update(work.local.replaced.list_records())
             if declaration.keeps_result:
                 execution.kept = {"value": declaration.store_result(work.result), **_values.store_names(work.result)}
-                if execution.kept["value"] and work.local.has_written and work.local.written_tables:
-                    execution.kept[HAS_WRITTEN] = True
-                if records and len(json.dumps(execution.kept)) < RESULT_BYTES_MAX:
-                    execution.kept[REPLACED] = records
-            elif records and RECORDS_ONLY in execution._payload:
-                execution.kept = {REPLACED: records}
+            await inspect_work(work)
             await watches.aclose()  # after the flush
             await tx._finish_step(execution)
-            step_scope.runs_hooks = True
 
-        token, records, step_scope = object(), dict[str, str](), StepScope(scope, UNREGISTERED)
+        token, step_scope = object(), StepScope(scope, UNREGISTERED)
         tx._expect_vote(token, f"the step {declaration.name} is still running")
         try:
             await record_call(scope, "step", f"the step {declaration.name}")
-            with step_scope.doubts.collect():
-                execution = Execution(self, declaration, bind_arguments(declaration, args, options))
+            execution, database = (
+                Execution(self, declaration, bind_arguments(declaration, args, options)),
+                declaration.database,
+            )
+            await begin_inspection(execution)
             await tx._start_step(execution)
-            async with open_handle(declaration.database) as handle, contextlib.AsyncExitStack() as watches:
-                execution._payload["database"] = name_database(declaration.database, handle)
+            async with database.open_handle({}) as handle, contextlib.AsyncExitStack() as watches:
+                execution.payload["database"] = database.read_name(handle)
                 with enter_scope(step_scope):
                     async with self._guard(
                         declaration, handle, UNREGISTERED, tx._deadline, register, keep_result
                     ) as work:
                         if work.verdict == "RUN":
-                            work.local.parent = step_scope.step
-                            outer = [*tx._list_databases(), *scope.step_databases]
-                            outer += list_suspended(declaration.database, handle)
+                            work.local.parent, work.execution = step_scope.step, execution
+                            outer = [*tx._list_databases(), *scope.step_databases, *database.list_suspended(handle)]
                             await watch_step(watches, tx._scope, work.local, outer)
-                            with watch_arguments(declaration, execution._arguments):
-                                yield work
+                            await begin_inspection(work)
+                            yield work
                             execution.check_outcome(work.result)
-                            work.function = declaration.function
             if work.verdict != "RUN":
                 raise Error("TXN_DECIDED", f"the step {declaration.name} was cancelled before it could run")
-            note_commit((step_scope.step or UNREGISTERED).branch, records)
-            for database in scope.step_databases:
-                if (enclosing := enlisted.get(id(database.connection))) is not None:
-                    for table, is_changed in (work.local.written_tables or {}).items():
-                        enclosing.inner_tables[table] = is_changed or enclosing.inner_tables.get(table, False)
         except BaseException as error:
             failure = f"the step {declaration.name} has failed with {describe_failure(error)}"
             if tx._scope.failure == HELD_FOR_STEP and not isinstance(error, Error):
@@ -509,53 +436,40 @@ class Steps:
             tx._fail(failure)
             raise
         finally:
-            step_scope.doubts.log()
             tx._accept_vote(token)
 
     @contextlib.asynccontextmanager
     async def _run_alone(
         self, declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]
     ) -> AsyncIterator[Work]:
-        scope = current.get()
-        origin = scope.get_origin() if isinstance(scope, Spawned) else None
-        if origin is not None and origin.is_open and origin.tx is not None:
-            raise origin.tx._fail(
-                f"the step {declaration.name} runs in a thread that has lost its transaction: "
-                "start the thread with asyncio.to_thread() or contextvars.copy_context()"
-            )
+        report_event("lone step", declaration.name)
         if declaration.requires_transaction:
             raise Error(
                 "INVALID",
                 f"the step {declaration.name} needs a transaction: call it in client.transaction(), or in a request "
-                "that an intercepted client has sent in one",
+                "that an intercepted client has sent in one.  A thread needs the context of that block, as from "
+                "asyncio.to_thread() or contextvars.copy_context()",
             )
-        step_scope = StepScope(scope, Call(xid="", branch=BaseTransaction._draw_step_branch(), op="try"))
-        with step_scope.doubts.collect():
-            execution = Execution(self, declaration, bind_arguments(declaration, args, options))
-        record_commit = check_inner_block(name := f"the database of the step {declaration.name}")
+        step_scope = StepScope(current.get(), Call(xid="", branch=BaseTransaction._draw_step_branch(), op="try"))
+        execution = Execution(self, declaration, bind_arguments(declaration, args, options))
+        record_commit = check_inner_block(f"the database of the step {declaration.name}")
         with enter_scope(step_scope):
-            async with open_handle(declaration.database) as handle, contextlib.AsyncExitStack() as stack:
-                work = await open_work(declaration, handle)
+            async with declaration.database.open_handle({}) as handle, contextlib.AsyncExitStack() as stack:
+                work = await open_work(self, declaration, handle)
                 await stack.enter_async_context(run_transaction(local := work.local))
-                await local.mark_start()
                 with (block := Block(None, is_strict=True, is_joined=False)):
                     yield work
                     execution.check_outcome(work.result)
                     if "confirm" in declaration.callbacks:  # nothing else would call it
                         await local.write_changes()
                         result = {RESULT: declaration.store_result(work.result)} if declaration.keeps_result else {}
-                        await invoke(declaration, "confirm", work, execution._payload["arguments"] | result)
+                        await invoke(declaration, "confirm", work, execution.payload["arguments"] | result)
                     await local.flush()
                     await block.check_servers()
                 if block.failure:
                     raise Error("CONFLICT", block.failure)
                 check_losses(block)
-                block.check_doubts()
-                if not await local.verify_open():
-                    warn_once(ENDED_EARLY.format(declaration.name))
         record_commit()
-        if (handler := get_handler_scope()) is not None and handler.is_repeated:  # this step has no guard row
-            warn_once(handler.REPEATED.format(name))
 
     async def _run_callback(self, declaration: Declaration, call: Call, deadline: float | None = None) -> None:
         for _ in range(STALE_ATTEMPTS - 1):
@@ -574,44 +488,29 @@ class Steps:
             names = {*payload.get(_values.NAMES, ()), *(kept or {}).get(_values.NAMES, ())}
         except (ValueError, LookupError, TypeError) as error:
             raise Error("INVALID", f"the payload is not that of a call of the step {declaration.name}") from error
-        locale = restore_locale(declaration.database, payload)
-        scope, overwrites = StepScope(None, call), RepeatableOverwrites(call.xid, call.branch)
-        scope.refuses_all, scope.is_pedantic = self._strict in LEVELS, self._strict == "pedantic"
-        if payload.get("confirms") is ("confirm" not in declaration.callbacks):
-            scope.doubts.add(OTHER_KIND.format(declaration.name))
+        database, overwrites = declaration.database, RepeatableOverwrites(call.xid, call.branch)
+        locale, scope = database.restore_locale(payload), StepScope(None, call)
 
         async def check_work() -> None:
             await overwrites.check()
-            if work.verdict == "RUN":
-                records = (kept or {}).get(REPLACED) or committed_branches.get(call.branch, {})
-                compare_callback(declaration, call.op, work, records)
+            await inspect_work(work)
 
         with self._restore_context(context), locale, restore_rounding(payload), enter_scope(scope):
             async with (
-                open_handle(declaration.database, payload) as handle,
+                database.open_handle(payload) as handle,
                 self._guard(declaration, handle, call, deadline, None, check_work, overwrites) as work,
             ):
-                theirs = {name: payload[name] for name in ("schema", "translatedSchemas") if name in payload}
-                lost = dict(theirs.items() - (await work.local.read_schemas()).items()) if theirs else {}
-                if work.verdict == "EMPTY" or (work.verdict == "RUN" and "translatedSchemas" in lost):
-                    await self._check_database(payload, name_database(declaration.database, handle), work.local)
+                if work.verdict == "EMPTY" or (work.verdict == "RUN" and await has_other_schemas(work, payload)):
+                    await self._check_database(payload, database.read_name(handle), work.local)
                 if work.verdict == "RUN" and body.get("resultKind", "JSON") != "JSON" and RECORDS_ONLY not in payload:
                     raise Error("BUSY", "the step has committed, but this call does not have its result yet")
                 if work.verdict == "RUN" and call.op == "confirm":
                     await lock_confirms(work.local.database, self._table, call.xid)
-                if lost:
-                    report_doubt(OTHER_SCHEMA.format(declaration.name))
                 if declaration.runs_callback(work.verdict):
-                    work.local.replaced = self._watch_values(call)
+                    work.payload, work.kept = payload, kept
                     await overwrites.lock_rows(work.local)
+                    await begin_inspection(work)
                     await invoke(declaration, call.op, work, stored, names)
-                    work.function = declaration.callbacks[call.op]
-                    if work.verdict == "RUN" and call.op == "cancel":
-                        undone = HAS_HOOKS * work.local.has_hooks()
-                        compare_effects(f"the step {declaration.name}", work.token & HAS_HOOKS, undone)
-                        work.undone_result = kept["value"] if kept and kept.get(HAS_WRITTEN) else None
-        if work.verdict == "EMPTY":
-            check_missing_row(declaration, call)
         if work.verdict in REFUSALS:
             raise Refused(f"{work.verdict}: {REFUSALS[work.verdict]}")
 
@@ -676,10 +575,16 @@ class Steps:
         return 200, DONE
 
 
-async def open_work(declaration: Declaration, handle: object, deadline: float | None = None) -> Work:
+async def open_work(steps: Steps, declaration: Declaration, handle: object, deadline: float | None = None) -> Work:
     local = await open_local(handle, deadline)
     given = local.database.connection if is_connector(handle) else handle
-    return Work(local, "RUN", () if isinstance(declaration.database, DjangoAlias) else (given,))
+    return Work(steps, declaration, local, (given,) if declaration.database.passes_handle else ())
+
+
+async def has_other_schemas(work: Work, payload: Mapping[str, Any]) -> bool:
+    """Whether the session of a callback translates the names of schemas in another way than that of its step."""
+    theirs = payload.get("translatedSchemas")
+    return theirs is not None and theirs != (await work.local.read_schemas()).get("translatedSchemas")
 
 
 def bind_arguments(declaration: Declaration, args: Sequence[Any], options: Mapping[str, Any]) -> dict[str, Any]:

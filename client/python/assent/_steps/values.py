@@ -1,7 +1,6 @@
 """Converts the arguments and results of steps to JSON, and back to their declared types."""
 
 import collections.abc
-import contextlib
 import dataclasses
 import datetime
 import enum
@@ -12,8 +11,6 @@ import uuid
 import zoneinfo
 from decimal import Decimal
 from typing import Any
-
-from .._base.scope import report_doubt
 
 PLAIN = (type(None), bool, int, float, str)
 TIMES = (datetime.datetime, datetime.date, datetime.time)
@@ -28,8 +25,6 @@ LISTS: dict[object, type] = {
     collections.abc.Set: set,
 }
 MAPPINGS = (dict, collections.abc.Mapping, collections.abc.MutableMapping)
-PLAIN_LOOKUPS = (dict.__getitem__, types.MappingProxyType.__getitem__, collections.UserDict.__getitem__)
-EQUALITIES: tuple[object, ...] = (str.__eq__, list.__eq__, tuple.__eq__)
 # It takes the place of the zone in the second of two equal local times, when the clocks go back.
 FOLD = "fold"
 # The members of a pydantic model that has unset fields.  Their values are stored too, because a default may vary.
@@ -50,37 +45,12 @@ def list_fields(value: Any) -> dict[str, Any]:
     return {field.name: getattr(value, field.name) for field in dataclasses.fields(value) if field.init}
 
 
-def list_attributes(value: Any) -> dict[str, Any]:
-    """Those of an instance, except cached properties and Python's own."""
-    return {
-        name: member
-        for name, member in getattr(value, "__dict__", {}).items()
-        if not name.startswith("__") and not hasattr(getattr(type(value), name, None), "__get__")
-    }
-
-
-def check_attributes(given: Any, loaded: Any, fields: list[str]) -> None:
-    """A change is no error, because a callback may not need the attribute."""
-    ours, theirs = list_attributes(given), list_attributes(loaded)
-    for name in ours.keys() - fields:
-        with contextlib.suppress(Exception):  # the type may have no usable equality
-            if name in theirs and ours[name] == theirs[name]:
-                continue
-        report_doubt(f"{type(given).__name__}.{name} is not a field, so a step's callback does not get its value")
-
-
 def name_zone(value: object) -> str | None:
     """An offset alone would change the arithmetic across a change of the clocks."""
     if isinstance(value, datetime.datetime) and value.tzinfo is None and value.fold:
         return FOLD
     zone = value.tzinfo if isinstance(value, datetime.datetime) else None
     return zone.key if isinstance(zone, zoneinfo.ZoneInfo) and zone.key != "UTC" else None
-
-
-def loses_rules(zone: datetime.tzinfo | None) -> bool:
-    with contextlib.suppress(Exception):  # it needs a time
-        return zone is not None and not isinstance(zone, zoneinfo.ZoneInfo) and zone.utcoffset(None) is None
-    return True
 
 
 def is_model(value: object) -> bool:
@@ -136,40 +106,6 @@ def check_names(loaded: Any, names: collections.abc.Collection[str]) -> None:
                 raise Mismatch(f"{kind.__name__} has {name} in the place of {old}: restore the order of its members")
 
 
-def find_changed_field(stored: Any, restored: Any, name: str = "") -> str:
-    """Both are JSON.  Another release may have added fields or changed their types, which is no change."""
-    pairs: collections.abc.Iterable[tuple[Any, Any, str]] = ()
-    if isinstance(stored, dict) and isinstance(restored, dict):
-        pairs = ((stored[key], restored[key], key) for key in stored.keys() & restored.keys() - {UNSET})
-    elif isinstance(stored, list) and isinstance(restored, list):
-        pairs = ((one, other, name) for one, other in zip(stored, restored, strict=False) if isinstance(one, dict))
-    elif type(stored) is type(restored) and stored != restored:
-        return name
-    return next(filter(None, (find_changed_field(*pair) for pair in pairs)), "")
-
-
-def is_reordered(stored: Any, restored: Any) -> bool:
-    """Both are JSON."""
-    if isinstance(stored, dict) and isinstance(restored, dict):
-        return any(is_reordered(stored[key], restored[key]) for key in stored.keys() & restored.keys())
-    if isinstance(stored, list) and isinstance(restored, list) and stored != restored:
-        return sorted(map(repr, stored)) == sorted(map(repr, restored)) or any(map(is_reordered, stored, restored))
-    return False
-
-
-def check_restored(stored: Any, loaded: Any) -> None:
-    """A validator or __post_init__ runs again for a callback, and may use what has changed since the step."""
-    with contextlib.suppress(Mismatch):
-        if any(isinstance(part, set | frozenset) for _, part in walk_parts(loaded)):
-            if is_reordered(stored, dump(loaded)):  # each process hashes strings differently
-                report_doubt("a callback gets a set in another order than its step had: pass a list")
-        elif field := find_changed_field(stored, dump(loaded)):
-            report_doubt(
-                f"a {type(loaded).__name__} has computed its field {field} anew, so a callback gets another value than "
-                "its step had: compute it before creating the object"
-            )
-
-
 def dump_model(value: Any) -> Any:
     data = json.loads(value.model_dump_json(by_alias=True, round_trip=True))
     unset = {
@@ -180,31 +116,9 @@ def dump_model(value: Any) -> Any:
     return {MODEL: data, UNSET: unset} if unset else data
 
 
-def count_keys(data: Any) -> int:
-    if isinstance(data, dict):
-        return len(data) + sum(map(count_keys, data.values()))
-    return sum(map(count_keys, data)) if isinstance(data, list) else 0
-
-
-def check_renamed(data: Any, value: Any) -> None:
-    """A model ignores a stored field that it lacks.  Another release may also have dropped one and added one."""
-    defaulted = [
-        f"{type(model).__name__}.{name}"
-        for _, model in find_models(value)
-        for name, field in type(model).model_fields.items()
-        if name not in model.model_fields_set and not field.exclude
-    ]
-    if defaulted and count_keys(data) > count_keys(value.model_dump(mode="json", round_trip=True, exclude_unset=True)):
-        report_doubt(
-            f"a step's callback gets the default of {defaulted[0]}, and not every value that the step stored: accept "
-            "the former name of a renamed field with AliasChoices"
-        )
-
-
 def load_model(data: Any, kind: Any) -> Any:
     data, unset = (data[MODEL], data[UNSET]) if isinstance(data, dict) and data.keys() == {MODEL, UNSET} else (data, {})
     value = kind.model_validate_json(json.dumps(data))
-    check_renamed(data, value)
     for path, model in find_models(value) if unset else ():
         model.model_fields_set.difference_update(unset.get(path, ()))
     return value
@@ -324,17 +238,9 @@ def is_same(given: Any, loaded: Any) -> bool:
     """Equality that includes the types."""
     if type(given) is int and type(loaded) in (Decimal, float):  # as for the default 0 of a model's field
         return bool(given == loaded)
-    if type(loaded) in (str, list, tuple) and isinstance(given, type(loaded)) and type(given).__eq__ not in EQUALITIES:
-        report_doubt(
-            f"a step's callback gets a {type(given).__name__} as a plain {type(loaded).__name__}, without its =="
-        )
     if isinstance(given, str) and type(loaded) is str and not isinstance(given, enum.Enum):
-        if type(given) is not str and not str(given) == format(given) == loaded:
-            report_doubt(f"a step's callback gets a {type(given).__name__} as a plain str, without its own text")
         return given == loaded
     if isinstance(given, collections.abc.Mapping) and isinstance(loaded, dict):
-        if type(given).__getitem__ not in PLAIN_LOOKUPS or hasattr(given, "__missing__"):
-            report_doubt(f"a step's callback gets a {type(given).__name__} as a plain dict, without its own lookups")
         return given.keys() == loaded.keys() and all(is_same(given[key], loaded[key]) for key in given)
     if isinstance(given, list | tuple) and isinstance(loaded, list | tuple):
         is_same_kind = type(given) is type(loaded) or not hasattr(given, "_fields")
@@ -343,17 +249,13 @@ def is_same(given: Any, loaded: Any) -> bool:
         return False
     if dataclasses.is_dataclass(given):
         names = [field.name for field in dataclasses.fields(given)]
-        check_attributes(given, loaded, names)
         return all(is_same(getattr(given, name), getattr(loaded, name)) for name in names)
     if hasattr(given, "model_dump_json"):
         has_same_state = given.__pydantic_private__ == loaded.__pydantic_private__
         return (
             has_same_state and given.model_fields_set == loaded.model_fields_set and is_same(dict(given), dict(loaded))
         )
-    if isinstance(given, datetime.datetime) and loses_rules(zone := given.tzinfo):
-        report_doubt(f"a step's callback gets a time with only the offset of its {type(zone).__name__}: use ZoneInfo")
-    if name_zone(given) == FOLD and given == loaded and not loaded.fold:
-        report_doubt("a step's callback gets a time of a model without its `fold`, so an hour early: use times in UTC")
+    if name_zone(given) == FOLD and given == loaded and not loaded.fold:  # pydantic does not store it
         return True
     return bool(given == loaded) and name_zone(given) == name_zone(loaded)
 

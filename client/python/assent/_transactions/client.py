@@ -10,22 +10,20 @@ import secrets
 import ssl
 import time
 import weakref
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Any, Literal, NamedTuple, Self
 
 from .._base.blocking import BlockingContext, make_blocking, make_blocking_context, shield
 from .._base.call import Call
-from .._base.handler_scope import check_new_xid
+from .._base.integrations import install_integrations
 from .._base.json import decode, encode, name_fields
-from .._base.scope import install_early_hooks, warn_once
 from .._base.single_use import SingleUse, make_context
 from .._databases.database import GUARD_TABLE, check_table_name
-from .._databases.enclosing import check_sent_messages, watch_submission
 from .._databases.local import is_connector, open_local
 from .._errors import Error, OutcomeUnknown, note_interruption
 from .._participants.guarded_block import query_outcome, run_guarded
 from .._protocol.requests import begin_new, check_urls, report
-from .._protocol.state import ROLLBACKS, State, await_end, fetch_state, limit_wait_ms, parse_state, watch_result
+from .._protocol.state import State, await_end, fetch_state, limit_wait_ms, parse_state
 from .._protocol.transport import Token, Trace, Transport, quote
 from .global_block import run_global
 from .transaction import AsyncTransaction, Mode, Transaction
@@ -33,19 +31,6 @@ from .transaction import AsyncTransaction, Mode, Transaction
 CONTRADICTED = (
     "the message is {} although its local transaction has {}: repair the data, and let the handler of "
     "`query_url` enter a guard on the same database"
-)
-CHANGED_PAYLOAD = (
-    "a payload has changed within message_on_commit(), but the message has the one from the block's start: use the "
-    "outbox for a payload that depends on the block's work"
-)
-CHANGED_STEPS = (
-    "the list of steps has changed within message_on_commit(), but the message has those from the block's start: use "
-    "the outbox for messages that depend on the block's work"
-)
-NO_URL = "a step has a payload but only empty URLs, so it succeeds without a call: check the settings of those URLs"
-NO_COMPENSATION = (
-    "a step of a saga has no compensation, so its work stays if another step fails, although the saga is then "
-    'ROLLED_BACK: if there is nothing to undo, pass compensate_url=""'
 )
 
 
@@ -65,9 +50,6 @@ class Operation:
 
     def __init__(self, **fields: Any) -> None:
         self._fields = name_fields(**fields)
-        targets = (value for name, value in fields.items() if name.endswith(("_url", "resource")))
-        if fields["payload"] is not None and not any(targets):
-            warn_once(NO_URL)
         text, snapshot = self._encode_payload(), snapshots.get(id(fields["payload"]))
         if snapshot is not None and snapshot.text != text:
             snapshot.is_refilled, snapshot = True, None
@@ -157,25 +139,19 @@ class BaseClient:
             trace=trace,
             cluster_identity=cluster_identity,
         )
-        install_early_hooks()
+        install_integrations()
 
     async def _submit(self, path: str, xid: str | None, wait: float, **fields: Any) -> State:
         deadline = time.monotonic() + wait
-        check_new_xid(xid)
         # Drawn here, so that OutcomeUnknown can name it.  Increasing xids keep the indexes of guard rows compact.
         xid = xid if xid is not None else f"{time.time_ns() // 1000:014x}{secrets.token_hex(9)}"
         try:
             submitted = await self._transport.post(path, xid=xid, wait_ms=limit_wait_ms(wait), **fields)
-            state = await await_end(self._transport, parse_state(submitted), deadline)
+            return await await_end(self._transport, parse_state(submitted), deadline)
         except BaseException as error:  # a cancellation, or the exception of a signal handler
             if not isinstance(error, Error | OutcomeUnknown | TypeError | ValueError):
                 note_interruption(error, f"transaction {xid} may go on")
             raise
-        if not fields.get("parent") and state.status not in ROLLBACKS:
-            watch_submission()
-        if not fields.get("parent") and wait:
-            watch_result(state)
-        return state
 
 
 class AsyncClient(BaseClient):
@@ -207,11 +183,7 @@ class AsyncClient(BaseClient):
 
     async def saga(self, /, steps: Sequence[Step], *, xid: str | None = None, wait: float = 0, **fields: Any) -> State:
         """Submit a saga, and wait up to `wait` seconds for its end.  A rollback is a state, not an exception."""
-        named = list_fields(steps)
-        exposed = named if fields.get("concurrent") and len(named) > 1 else named[:-1]
-        if fields.get("on_failure") != "retry" and any("compensateUrl" not in step for step in exposed):
-            warn_once(NO_COMPENSATION)
-        return await self._submit("transaction/saga", xid, wait, steps=named, **fields)
+        return await self._submit("transaction/saga", xid, wait, steps=list_fields(steps), **fields)
 
     async def tcc(
         self, /, branches: Sequence[Branch], *, xid: str | None = None, wait: float = 0, **fields: Any
@@ -245,12 +217,9 @@ class AsyncClient(BaseClient):
             raise ValueError("query_url is empty: the message would be sent without a commit")
         if is_connector(connection):
             raise TypeError("message_on_commit() takes a connection, not a function that opens one")
-        given = steps if isinstance(steps, Collection) else None  # an iterator can be read only once
-        transport, table, named = self._transport, check_table_name(guard_table), list_fields(steps := list(steps))
-        local, prepared = await open_local(connection), [one._encode_payload() for one in steps]
+        transport, table, named = self._transport, check_table_name(guard_table), list_fields(steps)
+        local = await open_local(connection)
         try:
-            for hooks in "._integrations.django.hooks", "._integrations.sqlalchemy.rollbacks":
-                check_sent_messages(hooks, local.owner)
             begun = await begin_new(
                 transport, "transaction/message/prepare", steps=named, query_url=query_url, **fields
             )
@@ -272,12 +241,7 @@ class AsyncClient(BaseClient):
                 if verdict != "RUN":
                     raise Error("TXN_DECIDED", f"the cluster has rolled back {xid} at its timeout")
                 yield xid
-                if prepared != [one._encode_payload() for one in steps]:
-                    warn_once(CHANGED_PAYLOAD)
-                if given is not None and list(given) != steps:
-                    warn_once(CHANGED_STEPS)
                 is_committing = True
-            watch_submission()
         except (Exception, asyncio.CancelledError) as error:
             if is_committing and not isinstance(error, Exception):
                 note_interruption(error, f"the message {xid} and its work may have committed")

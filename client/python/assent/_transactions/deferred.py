@@ -81,9 +81,9 @@ class DeferredTransaction(BaseTransaction):
                 self._incarnation = (await begin_new(transport, "transaction/begin", **fields)).get("incarnation", "")
                 self._is_begun = True
 
-    async def _commit(self, wait: float, is_nested: bool) -> None:
+    async def _commit(self, wait: float) -> None:
         if self._is_begun:
-            await super()._commit(wait, is_nested)
+            await super()._commit(wait)
 
     async def _roll_back(self, cause: BaseException, wait: float) -> None:
         if self._is_begun:

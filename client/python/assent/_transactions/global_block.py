@@ -1,28 +1,21 @@
 """The `with` statement of a transaction, from its begin to its hooks."""
 
 import contextlib
-import sys
 import time
 from collections.abc import AsyncIterator, Mapping
 from typing import Any, TypeVar
 
-from .._base.blocking import identify_caller, is_blocking
-from .._base.scope import SERVICES, background, check_strict, current, log, warn_once
+from .._base.inspection import check_strict
+from .._base.scope import current, log, warn_once
 from .._databases.database import NO_COMMIT
 from .._databases.enclosing import check_enclosing_transactions, check_inner_block
 from .._databases.hook_threads import start_hooks
-from .._databases.late_tasks import WORKER, is_worker
-from .._diagnostics.error_responses import RAISED_SUCCESS, find_outcome, read_status
 from .._errors import Error, OutcomeUnknown
 from .._protocol.requests import COMMITTED
 from .._protocol.state import await_descendants, await_end
 from .._protocol.transport import Transport
 from .transaction import BaseTransaction, Role
 
-PARENT_WRITE = (
-    "a nested transaction() has rolled back, but what it wrote on a connection of its parent commits: put a savepoint "
-    "around it, or let its error leave the parent"
-)
 UNSEEN = (
     "a transaction() has ended in a context that did not see it, as in a synchronous dependency of FastAPI, so the "
     "handler's requests and other connections were outside it: enter it in the handler, or in an async dependency"
@@ -53,49 +46,38 @@ async def run_global(
     record_commit = None if fields.get("parent") else check_inner_block("an inner transaction() without parent=")
     if record_commit is not None:
         check_enclosing_transactions(bool(is_strict))
-    outcome = None if record_commit is None or (scope and scope.is_deliberate) else find_outcome()
-    role = Role(is_strict, is_joined or outer is not None, outer)
-    tx = await kind._begin(transport, fields, guard_table, role)
     is_nested = bool(fields.get("parent"))
+    role = Role(is_strict, is_joined or outer is not None, outer, is_nested)
+    tx = await kind._begin(transport, fields, guard_table, role)
     if is_nested:  # it ends only with its parent
         wait = 0
     else:  # the savepoints of an enclosing transaction do not cover its steps
         tx._scope.effects, tx._scope.markers, tx._scope.savepoints = ([],), ([],), {}
-    parent = scope.tx if scope is not None and scope.tx is not None and scope.tx.xid == fields.get("parent") else None
-    earlier_writes, has_voted = parent and parent._count_writes(), False
+    has_voted = False
     try:
-        with tx._scope.delay_response(), background.watch(SERVICES):
+        with tx._scope.delay_response():
             try:
                 try:
                     is_flushed = False
                     try:
                         with tx._scope:
-                            try:
-                                yield tx
-                            except Exception:  # the rollback misses the same work
-                                if current.get() is scope and not is_joined:
-                                    warn_once(UNSEEN)
-                                raise
+                            yield tx
                             if current.get() is scope and not is_joined:
                                 if is_strict:  # before an error of the flush can hide it
                                     raise tx._fail(UNSEEN)
                                 warn_once(UNSEEN)
-                            await tx._flush(is_nested)
+                            await tx._flush()
                         is_flushed = True
                     finally:
                         tx._check_escape(is_flushed)
-                    await tx._vote(is_nested)
+                    await tx._vote()
                 except BaseException as error:
                     await tx._roll_back(error, wait)
-                    if (read_status(error) or 500) < 400 and tx._has_work():
-                        warn_once(RAISED_SUCCESS)
-                    if parent is not None and parent._count_writes() != earlier_writes:
-                        parent._scope.warn_before_commit(PARENT_WRITE)
                     if f'"{NO_COMMIT}"' in str(error):  # PostgreSQL quotes the fence as an unknown parameter
                         raise Error("CONFLICT", f"{NO_COMMIT}: do not run COMMIT inside it") from error
                     raise
                 deadline, has_voted = time.monotonic() + wait, True
-                await tx._commit(0 if tx._may_block_callbacks() else wait, is_nested)
+                await tx._commit(0 if tx._may_block_callbacks() else wait)
             finally:
                 await tx._release()
         if tx._late_hooks:
@@ -116,15 +98,6 @@ async def run_global(
     finally:
         if record_commit is not None and tx.state.status in COMMITTED:
             record_commit()
-            if outcome is not None and tx._has_work():
-                outcome.note_commit()
-            if is_blocking.get() and "assent._integrations.django.hooks" in sys.modules:
-                from .._integrations.django.hooks import watch_enclosing_atomics
-
-                watch_enclosing_atomics()
-        callers, tx._callers = tx._callers.copy() - {identify_caller()}, set()
-        if not tx._unvoted and any(is_worker(one, tx) for one in callers):  # a call in progress gets its own error
-            warn_once(WORKER)
         if outer is not None and tx._escape:
             outer._record_escape(tx._escape)
         await tx._conclude()

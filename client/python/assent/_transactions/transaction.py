@@ -17,22 +17,20 @@ import time
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self
 
-from .._base.blocking import identify_caller, is_blocking, is_in_event_loop, make_blocking, run, shield
+from .._base.blocking import is_blocking, is_in_event_loop, make_blocking, run, shield
 from .._base.call import Call, format_headers
 from .._base.handler import current_handler
-from .._base.scope import Block, Strict, Surroundings, current, is_new_call_stack, log, outside, warn_once
-from .._base.single_use import TryHeaders
+from .._base.inspection import Strict, begin_inspection, end_inspection, inspect_work, report_event
+from .._base.scope import Block, current, log, outside, warn_once
 from .._databases.commit_order import CommitOrder
 from .._databases.database import MISSING_TABLE, Database
 from .._databases.foreign import read_error_code
 from .._databases.hook_threads import PendingHooks
 from .._databases.local import Local, is_connector, open_local
-from .._databases.overwrites import LOST_IN_TRANSACTION, EarlyLoads, Overwrites
-from .._databases.psycopg_hooks import check_hidden_cursors
 from .._databases.resource import check_access, check_kind
 from .._databases.rows import Rows
-from .._databases.savepoints import Markers, check_losses, has_work, record_call
-from .._diagnostics.unseen_writes import Tables, list_views
+from .._databases.savepoints import Markers, check_losses, record_call
+from .._databases.tables import Tables
 from .._errors import Error, OutcomeUnknown, add_note, note_interruption
 from .._protocol.requests import (
     COMMITTED,
@@ -81,7 +79,6 @@ ESCAPED = (
     "been committed"
 )
 FLUSHED = "a hook has used or changed a session that was already flushed: join that session last"
-NOTIFIED = "an AT branch runs NOTIFY, which is delivered even if the transaction rolls back: use the outbox"
 REFUSED_IN_BRANCH = (
     "in an XA branch, the server refuses DDL, TRUNCATE, LOCK TABLES, BEGIN, COMMIT and ROLLBACK, also those of a "
     "procedure, and any statement after a deadlock: use DELETE instead of TRUNCATE, and run DDL outside the block"
@@ -104,6 +101,7 @@ class Role(NamedTuple):
     is_strict: Strict
     is_joined: bool  # it is the transaction of a request from another service, or of a block within that
     outer: "BaseTransaction | None"  # of such a block
+    is_nested: bool = False  # it has a parent, so its commit is only a vote
 
 
 class BaseTransaction:
@@ -125,21 +123,19 @@ class BaseTransaction:
         self._branches: set[str] = set()
         self._incomplete = 0  # branches that may be registered but whose join has not succeeded
         self._released: list[Local] = []
-        self._loaded: EarlyLoads = {}  # outside its branches and steps
         self._late_hooks: list[Callable[[], None]] = []  # of a joined request
         self._is_open = True
         timeout_us = begun["deadlineUs"] - begun["createdUs"] if begun.get("deadlineUs") else None
         self._deadline = None if timeout_us is None else time.monotonic() + timeout_us / 1e6
-        self._outer = role.outer
+        self._outer, self._is_nested = role.outer, role.is_nested
         # The work of TCC is undone by its cancels, wherever it is written.
         self._scope = Block(self, is_strict=role.is_strict, is_joined=role.is_joined, watches=self._mode != "TCC")
-        self._tables: Tables = Tables(self._scope) if role.outer is None else role.outer._tables
+        self._tables: Tables = Tables() if role.outer is None else role.outer._tables
         self._scope.tables = self._tables
         self._commit_order = CommitOrder()  # its branches are the members
         self._committers: list[Member] = []  # the members in that order
         self._has_children = False
         self._unvoted: dict[object, str] = {}  # the children that the commit needs, each with the error of its absence
-        self._callers: set[object] = set()  # the tasks and threads that have begun them
         self._unrepeatable: list[object] = []  # the requests whose bodies have failed after their votes
         self._escape = ""  # why a rollback may not undo everything
         self._steps: list[Execution] = []  # those of this process, in the order of their registration
@@ -160,11 +156,8 @@ class BaseTransaction:
         self._unvoted[child] = absence  # before the check, since another thread may be ending the block
         if (failure := self._scope.failure) or not self._is_open:
             del self._unvoted[child]
-            if not failure:  # nobody may read the task's exception
-                warn_once("a task calls a step or a service after the end of its transaction: await the task")
             failure = failure and f"{failure}; only the entire transaction can be repeated"
             raise Error("CONFLICT", failure or f"the block of {self.xid}, in which this task began, has ended")
-        self._callers.add(identify_caller())
 
     def _expect_child(self, child: object, absence: str) -> None:
         self._expect_vote(child, absence)
@@ -313,7 +306,7 @@ class BaseTransaction:
         if self._escape:
             raise self._record_escape(self._escape)
 
-    async def _flush(self, is_nested: bool) -> None:
+    async def _flush(self) -> None:
         self._check_escape(is_flushed=False)  # or the flush itself would commit
         if self._scope.failure and any(member.local.database.is_closed() for member in self._members):
             self._check_failures()  # the driver's error would hide the cause
@@ -325,9 +318,9 @@ class BaseTransaction:
                     if "session is in 'prepared' state" in str(error):
                         add_note(error, FLUSHED)
                     raise
-            if is_nested and self._scope.is_joined and (hooks := member.local.take_hooks(self._describe_hooks())):
+            if self._is_nested and self._scope.is_joined and (hooks := member.local.take_hooks(self._describe_hooks())):
                 self._late_hooks.append(hooks)
-            if is_nested and member.local.has_hooks():
+            if self._is_nested and member.local.has_hooks():
                 raise Error("UNSUPPORTED", HOOKS)
         self._is_open = False
         if any(member.local.has_pending_changes() for member in self._members):
@@ -338,40 +331,29 @@ class BaseTransaction:
         if failure := self._scope.failure or next(iter(self._unvoted.copy().values()), ""):
             raise Error("CONFLICT", failure)
 
-    async def _check_tables(self, resource: str, local: Local, is_nested: bool) -> None:
+    async def _check_tables(self, resource: str, local: Local) -> None:
         """The cluster may roll an XA branch back, and does not learn what has stayed."""
-        if local.database.HAS_SETTINGS or not (is_nested or is_new_call_stack()):
-            return
         if await local.database.has_irreversible_writes():
             warn_once(f"a table at {resource} has no transactions, so no rollback undoes its changes: use InnoDB")
             self._scope.tolerate_write(KEPT.format(resource))
 
-    async def _vote(self, is_nested: bool) -> None:
+    async def _vote(self) -> None:
         self._check_failures()
         if self._incomplete:
             raise Error("CONFLICT", "a join or registration failed inside the block")
         for markers in self._scope.markers[-1]:
             await markers.check()
-        if len(self._members) > 1:
-            check_hidden_cursors([local.handle for _, _, local in self._members])
         for _, resource, local in self._members:
             await local.database.verify()
             await check_access(self._transport, resource, local.database)
             if self._mode == "AT":
                 await local.check_at()
-                if local.usage is not None and local.usage.has_notified:
-                    self._scope.doubts.add(NOTIFIED)
             else:
-                await self._check_tables(resource, local, is_nested)
+                await self._check_tables(resource, local)
         check_losses(self._scope)
-        with self._scope.doubts.collect():
-            for _, _, local in self._members:
-                if local.missed and self._has_work():
-                    local.report_missed_rows()
-            if self._mode == "AT":
-                self._commit_order.check_early_commit()
-            self._committers = [self._members[index] for index in self._commit_order.arrange(is_nested)]
-        self._scope.check_doubts()
+        self._committers = [self._members[index] for index in self._commit_order.arrange()]
+        await inspect_work(self)
+        end_inspection(self._scope)
         for branch, resource, local in self._committers if self._mode == "AT" else self._members:
             if self._mode == "AT":
                 await local.check_at()  # again, if another task has used the connection meanwhile
@@ -394,9 +376,9 @@ class BaseTransaction:
         if not is_written:
             raise Error("TXN_DECIDED", f"the cluster has rolled back {self.xid}, for example at its timeout")
 
-    async def _commit(self, wait: float, is_nested: bool) -> None:
+    async def _commit(self, wait: float) -> None:
         try:
-            await self._request_commit(wait, is_nested)
+            await self._request_commit(wait)
         except Error as error:  # and nothing else: after OutcomeUnknown or a cancellation it may have committed
             await self._roll_back(error, wait)
             raise
@@ -407,9 +389,9 @@ class BaseTransaction:
             else:
                 self._min_wait = REPORT_SECONDS  # only the leader can tell whether that branch is lost
 
-    async def _request_commit(self, wait: float, is_nested: bool) -> None:
+    async def _request_commit(self, wait: float) -> None:
         """Raise Error only if no attempt has committed."""
-        finishes = self._mode == "XA" and bool(self._members) and not is_nested
+        finishes = self._mode == "XA" and bool(self._members) and not self._is_nested
         try:
             decided = await self._transport.post(
                 "transaction/commit",
@@ -467,8 +449,6 @@ class BaseTransaction:
         return losses and f"{losses}: only the entire transaction can be repeated"
 
     def _explain_failure(self, cause: BaseException) -> None:
-        for message in self._scope.failure_warnings:
-            warn_once(message)
         if loss := self._describe_loss():
             add_note(cause, loss)
         if isinstance(cause, Error):
@@ -562,7 +542,7 @@ class BaseTransaction:
 
     def _run_late_hooks(self) -> None:
         """In a thread of its own, after the vote.  Once the status is COMMITTED, other connections see the rows."""
-        current.set(Surroundings(False, Surroundings.OF_HOOK))  # a refusal would lose the write, and stop nothing
+        current.set(None)
         current_handler.set(None)
         is_blocking.set(False)
         state, limit = self.state, (self._deadline or time.monotonic()) + HOOK_WAIT_SECONDS
@@ -574,13 +554,6 @@ class BaseTransaction:
                 run_hooks()
         elif state.status != "ROLLED_BACK":
             log.error("the hooks of %r do not run, because it is %s", self.xid, state.outcome or state.status)
-
-    def _has_work(self) -> bool:
-        members = [*self._released, *(member.local for member in self._members)]
-        return has_work(self._scope) or any(local.driver_writes for local in members)
-
-    def _count_writes(self) -> int:
-        return sum(local.usage.writes for _, _, local in self._members if local.usage is not None)
 
     async def _report_interruption(self, error: BaseException) -> None:
         """A cancellation or the exception of a signal handler or hook has met the commit, which may have arrived."""
@@ -624,10 +597,10 @@ class AsyncTransaction(BaseTransaction):
         except BaseException:
             await local.release()
             raise
-        self._members.append(Member(registered["branch"], resource, local))
+        self._members.append(member := Member(registered["branch"], resource, local))
         self._scope.connections.append(local.database.connection)
         branch_owners[self.xid] = self
-        locks = self._commit_order.add_branch(resource, not local.database.HAS_SETTINGS, local.has_snapshot())
+        locks = self._commit_order.add_branch(resource)
         await check_kind(self._transport, resource, local.database)
         with outside():  # the framework's record of a branch ends with a rollback, which undoes nothing
             await local.begin(is_fenced=True, prepared_id=registered["preparedId"] if is_xa else "")
@@ -635,13 +608,11 @@ class AsyncTransaction(BaseTransaction):
             local.xa_branch = self._make_call(registered["branch"], "prepare")
         else:
             await local.database.enter_at(registered["preparedId"])
-            local.parent, local.is_at_branch = self._make_call(registered["branch"], "try"), True
+            local.parent = self._make_call(registered["branch"], "try")
         await local.database.mark()
         local.markers = Markers(local.database, local.owner, resource, self._guard_table, self._scope)
-        self._tables.watch(local, resource).locks = locks
-        if self._scope.is_pedantic and not self._scope.is_joined:  # it costs a query for each updated object
-            local.watch_overwrites(Overwrites(await list_views(local), LOST_IN_TRANSACTION))
-        local.count_driver_writes()
+        self._tables.watch(local, locks)
+        await begin_inspection(member)
         local.is_working = True
         self._incomplete -= 1
 
@@ -655,14 +626,12 @@ class AsyncTransaction(BaseTransaction):
         self._incomplete -= 1
         if (scope := current.get()) is not None and scope.tx is self:
             await record_call(scope, "request", "the try of a registered branch")
-        return TryHeaders(format_headers(self._make_call(registered["branch"], "try")))
+        return format_headers(self._make_call(registered["branch"], "try"))
 
     async def lock(self, resource: str, *, shared: bool = False, wait: float = 0) -> int:
         """Hold a lock until the transaction ends, and return its fencing token.  FROZEN after `wait` seconds."""
         self._check_open()
-        for member in self._members:
-            if member.local.usage is not None:
-                member.local.usage.note_lock()
+        report_event("lock", self)
         mode, poll = "shared" if shared else "exclusive", Poll(math.inf)
         lock = await post_undecided(
             self._transport, "freeze", xid=self.xid, resource=resource, mode=mode, wait_ms=int(1000 * wait)

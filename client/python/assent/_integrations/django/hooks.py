@@ -1,119 +1,51 @@
-"""Lets every alias of Django consult the scope.  This module replaces methods of Django's classes when it is imported.
+"""Lets every alias of Django consult the scope.  This module installs its hooks when it is imported.
 
-`execute_wrapper()` would cover only one thread's connections, and neither `callproc()` nor commits.
+Statements pass an execute wrapper.  Django has no hook for the other events, so their methods are replaced.
 """
 
 import contextlib
-import datetime
-import decimal
-import dis
 import functools
-import itertools
 import os
-import types
 import weakref
 from collections.abc import Callable, Iterator
 from typing import Any
 
 import django
 from django.conf import settings
-from django.core.handlers.asgi import ASGIHandler
-from django.core.signals import request_started
 from django.db import DatabaseError, connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
+from django.db.backends.signals import connection_created
 from django.db.backends.utils import CursorWrapper
-from django.db.models import Model
 from django.db.utils import ConnectionRouter
-from django.http.response import HttpResponseBase
 
 from ..._base import methods as _methods
 from ..._base.blocking import is_blocking, run
 from ..._base.handler import current_handler
+from ..._base.inspection import report_event
 from ..._base.scope import Block, current, find_watching_scope, is_incidental, warn_once
 from ..._databases.enclosing import Enclosing
 from ..._databases.foreign import SERVERS, Server, Watch, has_written, is_insert, query
-from ..._databases.local import check_other_connection, enlisted, finish_results, follow_failure, follow_statement
+from ..._databases.local import Statement, enlisted, finish_results, follow_statement
 from ..._databases.local_settings import LocalSettings
 from ..._databases.savepoints import Effect, Span, find_scope, record_effect
-from ..._diagnostics.call_sites import find_code, is_application_code
-from ..._diagnostics.error_responses import current_outcome
-from ..._diagnostics.missed_rows import forget_transaction
 from ..._errors import Error
-from ..._participants.held_blocks import check_unlock
 
 WATCH = "_assent_watch"
 REPLACED = "_assent_replaced"  # of a connection that a step has got: that of its caller
 ROLLBACK_CHECKS = "_assent_rollback_checks"
-HAS_WRITTEN = "_assent_has_written"  # in the outermost atomic(); absent if that began before this module was imported
+HAS_WRITTEN = "_assent_has_written"  # in the outermost atomic()
 COPY_METHODS = {"copy", "copy_expert", "copy_from"}
-PLAIN_TYPES = {type(None), bool, int, float, str, bytes, decimal.Decimal, datetime.date, datetime.datetime}
-VALUE_DEPTH = 4
-MEMBERS_MAX = 20
 CONSTRAINT_CHECKS_MAX = 20  # each repeats the earlier ones, and the vote makes the last
-EARLY_HOOK = (
-    "an on_commit() hook of {} runs before the outcome of its block, which has not joined that alias, and a rollback "
-    "does not undo it: join the alias, run the hook after the block, or declare it with assent.outside()"
-)
 CHECK_CONSTRAINTS = (
     "savepoint assent_check; set constraints all immediate; rollback to savepoint assent_check; "
     "release savepoint assent_check"
 )
 
 
-def read_values(value: Any, depth: int = VALUE_DEPTH) -> object:
-    """A copy of what a hook can reach, for comparison by `has_changed()`.  It runs no code of the application."""
-    kind = type(value)
-    if kind in PLAIN_TYPES or depth == 0:
-        return value if kind in PLAIN_TYPES else None
-    if kind in (list, tuple, set, dict):
-        members = value.values() if kind is dict else value
-        parts: dict[Any, Any] = dict(enumerate([len(value), *itertools.islice(members, MEMBERS_MAX)]))
-    elif issubclass(kind, types.FunctionType):
-        parts = {"defaults": value.__defaults__}
-        for name, cell in zip(value.__code__.co_freevars, value.__closure__ or (), strict=True):
-            with contextlib.suppress(ValueError):  # the variable has no value
-                parts[name] = cell.cell_contents
-    elif kind is functools.partial:
-        parts = {"function": value.func, **value.keywords} | {str(index): one for index, one in enumerate(value.args)}
-    elif issubclass(kind, types.MethodType):
-        parts = {"self": value.__self__}
-    else:  # the objects below a request, a view or a client change all the time
-        parts, is_record = {"": id(value)}, issubclass(kind, Model) or hasattr(kind, "__dataclass_fields__")
-        with contextlib.suppress(AttributeError):
-            for name, one in list(object.__getattribute__(value, "__dict__").items()):
-                if not name.startswith("_") and (is_record or type(one) in PLAIN_TYPES):
-                    parts[name] = one
-    return value, {name: read_values(one, depth - 1) for name, one in parts.items()}  # the first keeps its id in use
-
-
-@functools.lru_cache(maxsize=1000)
-def list_read_globals(code: types.CodeType) -> frozenset[str]:
-    """Not those to which it assigns, such as a counter."""
-    used = {(one.opname, one.argval) for one in dis.get_instructions(code) if one.opname.endswith("_GLOBAL")}
-    return frozenset(name for _, name in used if ("STORE_GLOBAL", name) not in used)
-
-
-def read_globals(hook: Any) -> dict[str, object]:
-    """Those of the hook's own code.  None stands for an object that is created at its first use."""
-    function = hook.func if type(hook) is functools.partial else hook
-    if (code := find_code(function)) is None or not is_application_code(code):
-        return {}
-    values = ((name, function.__globals__.get(name)) for name in list_read_globals(code))
-    return {name: value for name, value in values if value is not None}
-
-
-def has_changed(before: object, now: object) -> bool:
-    """What is new, such as a deferred field that has been loaded, does not count."""
-    if isinstance(before, tuple) and isinstance(now, tuple):
-        return any(name not in now[1] or has_changed(one, now[1][name]) for name, one in before[1].items())
-    return before is not now and before != now
-
-
 class Usage:
     """What the application has done with the connection of a block."""
 
     atomic: object = None  # the block's own
-    has_statements = False
     has_rollback = False  # which Django has refused
     wants_rollback = False  # by set_rollback() outside its own atomic()
     held_depth: int | None = None  # of the savepoints, while the block has ended and waits for the response
@@ -123,29 +55,6 @@ class Usage:
     settings: LocalSettings | None = None
     constraint_checks = 0
     _has_undone_error = False
-
-    def __init__(self) -> None:
-        self._hooks: dict[int, tuple[object, object]] = {}  # by the id of a hook, which this keeps alive: its values
-        self._globals: dict[int, dict[str, object]] = {}  # by the same
-
-    def note_hooks(self, wrapper: Any) -> None:
-        """Without the joined request, the new ones would run now."""
-        for _, hook, _ in wrapper.run_on_commit if self.is_between_transactions(wrapper) else ():
-            if id(hook) not in self._hooks:
-                self._hooks[id(hook)] = hook, read_values(hook)
-                self._globals[id(hook)] = read_globals(hook)
-
-    def list_changed_globals(self, hook: object) -> list[str]:
-        """Call it just before the hook, because a later request may assign to them."""
-        now, changed = read_globals(hook), []
-        for name, before in self._globals.get(id(hook), {}).items():
-            value = now.get(name)
-            if before is not value and not ({type(before), type(value)} <= PLAIN_TYPES and before == value):
-                changed.append(name)
-        return sorted(changed)
-
-    def has_changed_hook(self) -> bool:
-        return any(has_changed(values, read_values(hook)) for hook, values in self._hooks.values())
 
     def is_between_transactions(self, wrapper: Any) -> bool:
         """The view of a joined request is in no atomic() of its own."""
@@ -233,69 +142,62 @@ def create_watch(wrapper: Any) -> Watch:
 def stop_watching(wrapper: Any) -> None:
     """Make the session writable again, unless a transaction is open, whose end does that."""
     if (watch := find_watch(wrapper)) and wrapper.autocommit and not wrapper.in_atomic_block:
+        vars(wrapper).pop(WATCH)  # first, because a handler of the log may use this connection
         watch.note_rollback()
 
 
-def is_of_orm() -> bool:
-    """Whether it is running the statement.  Its Now() is the time of the statement, and not of the transaction."""
-    return is_incidental({"django.db.models.sql.compiler"})
-
-
-def run_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **options: Any) -> Any:
-    wrapper, scope = cursor.db, find_scope()
-    sql, values, *_ = *args, "", ""
+def run_statement(execute: Callable[..., Any], sql: Any, values: Any, many: bool, context: dict[str, Any]) -> Any:
+    """The execute wrapper of every connection."""
+    cursor, wrapper, scope = context["cursor"], context["connection"], current.get()
+    if (scope is None or scope.is_ordinary) and WATCH not in wrapper.__dict__ and not (enlisted and wrapper in blocks):
+        result = execute(sql, values, many, context)
+        if wrapper.in_atomic_block and str(sql)[:6] != "SELECT" and has_written(cursor.cursor, sql):
+            wrapper.__dict__[HAS_WRITTEN] = True
+        return result
+    values = list(values) if isinstance(values, Iterator) else values  # they may be sent twice
+    describe = functools.partial(
+        Statement, wrapper, wrapper.connection, lambda: describe_alias(wrapper), str(sql), values
+    )
     try:
-        result = send_statement(execute, cursor, *args, **options)
+        result = send_statement(cursor, sql, lambda: execute(sql, values, many, context), many)
     except DatabaseError:
-        check_other_connection(wrapper.connection, wrapper.vendor, wrapper.settings_dict["NAME"], sql, None)
-        follow_failure(wrapper, wrapper.connection, sql, values)
+        follow_statement(describe(-1, None))
         raise
     is_write = has_written(cursor.cursor, sql)
-    check_other_connection(wrapper.connection, wrapper.vendor, wrapper.settings_dict["NAME"], sql, is_write)
-    is_write &= wrapper.in_atomic_block
-    if scope is not None:
-        rows = cursor.cursor.rowcount if getattr(execute, "__name__", "") == "_execute" else -1
-        follow_statement(
-            wrapper, wrapper.connection, lambda: describe_alias(wrapper), sql, values, is_write, rows, is_of_orm
-        )
-    if is_write:
-        if wrapper in blocks and scope is not None:
+    follow_statement(describe(-1 if many else cursor.cursor.rowcount, is_write))
+    if is_write and wrapper.in_atomic_block:
+        if wrapper in blocks and (scope := find_scope()) is not None:
             record_effect(scope, Effect("write", f"a write to {describe_alias(wrapper)}", wrapper))
         vars(wrapper)[HAS_WRITTEN] = True
     return result
 
 
-def send_statement(execute: Callable[..., Any], cursor: Any, *args: Any, **options: Any) -> Any:
+def call_procedure(original: Callable[..., Any], cursor: Any, procname: str, *args: Any, **options: Any) -> Any:
+    """It bypasses the execute wrappers."""
+    context = {"cursor": cursor, "connection": cursor.db}
+    return run_statement(
+        lambda *_: original(cursor, procname, *args, **options), f"call {procname}", args, False, context
+    )
+
+
+def send_statement(cursor: Any, sql: object, send: Callable[[], Any], is_batch: bool) -> Any:
     wrapper = cursor.db
     if usage := blocks.get(wrapper):
-        if usage.held_depth is not None:
-            check_unlock(next(iter(args), ""))
-        usage.has_statements = True
         usage.recover(wrapper)
-        may_exist = usage.is_between_transactions(wrapper) and is_insert(next(iter(args), ""))
-        if usage.is_autocommit_expected(wrapper) or may_exist:  # the application may catch that error
-            return usage.run_alone(wrapper, lambda: execute(cursor, *args, **options))
-        return execute(cursor, *args, **options)
+        may_exist = usage.is_between_transactions(wrapper) and is_insert(sql)
+        is_alone = usage.is_autocommit_expected(wrapper) or may_exist  # the application may catch that error
+        return usage.run_alone(wrapper, send) if is_alone else send()
     if current_handler.get():
         run(commit_held_blocks(wrapper))
-    scope, watch = find_watching_scope(wrapper.alias, lambda: describe_alias(wrapper)), find_watch(wrapper)
+    scope, watch = find_watching_scope(), find_watch(wrapper)
     if (scope is None and watch is None) or id(wrapper.connection) in enlisted or wrapper.connection is None:
-        return execute(cursor, *args, **options)
+        return send()
     wrapper.validate_no_broken_transaction()
     if scope is not None:
         scope.call_at_end(wrapper, functools.partial(stop_watching, wrapper))
-        args = tuple(list(arg) if isinstance(arg, Iterator) else arg for arg in args)  # they may be sent twice
     is_autocommit = wrapper.autocommit and not wrapper.in_atomic_block
-    is_batch = getattr(execute, "__name__", "") == "_executemany"
     with wrapper.wrap_database_errors:
-        return (watch or create_watch(wrapper)).run_statement(
-            scope,
-            is_autocommit,
-            next(iter(args), ""),
-            cursor.cursor,
-            lambda: execute(cursor, *args, **options),
-            is_batch,
-        )
+        return (watch or create_watch(wrapper)).run_statement(scope, is_autocommit, sql, cursor.cursor, send, is_batch)
 
 
 @contextlib.contextmanager
@@ -314,7 +216,7 @@ def run_copy(name: str, wrapper: Any, method: Callable[..., Any], *args: Any, **
         with watch_copy(wrapper), method(*args, **options) as copy:
             yield copy
 
-    if current.get() is None and current_handler.get() is None:
+    if (scope := current.get()) is None or scope.is_ordinary:
         return method(*args, **options)
     if name == "copy":  # psycopg 3
         return enter()
@@ -322,9 +224,9 @@ def run_copy(name: str, wrapper: Any, method: Callable[..., Any], *args: Any, **
         return method(*args, **options)
 
 
-def get_cursor_attribute(original: Callable[[Any, str], Any], cursor: Any, name: str) -> Any:
-    found = original(cursor, name)
-    return functools.partial(run_copy, name, cursor.db, found) if name in COPY_METHODS else found
+def wrap_copy(name: str) -> property:
+    """`CursorWrapper` passes these methods on to the driver's cursor."""
+    return property(lambda cursor: functools.partial(run_copy, name, cursor.db, cursor.__getattr__(name)))
 
 
 def run_debug_copy(name: str, original: Callable[..., Any], cursor: Any, *args: Any, **options: Any) -> Any:
@@ -338,16 +240,18 @@ def watch_debug_cursors(kind: type) -> None:
         replace_method(kind, name, functools.partial(run_debug_copy, name))
 
 
-def prepare_cursor(original: Callable[..., Any], wrapper: Any, cursor: Any) -> Any:
-    prepared = original(wrapper, cursor)
-    kind: type = type(prepared)
-    watch_debug_cursors(kind)
-    return prepared
-
-
 def exit_cursor(original: Callable[..., None], cursor: Any, *exception: object) -> None:
-    finish_results(cursor.db.connection, cursor.db.vendor, cursor.cursor)
+    if enlisted:
+        finish_results(cursor.db.connection, cursor.db.vendor, cursor.cursor)
     original(cursor, *exception)
+
+
+def watch_connection(connection: Any, **_: object) -> None:
+    """The wrapper comes first, because `execute_wrapper()` removes the last one at its end."""
+    if run_statement not in connection.execute_wrappers:
+        connection.execute_wrappers.insert(0, run_statement)
+        kind: type = type(connection.make_debug_cursor(None))
+        watch_debug_cursors(kind)
 
 
 def route_write(original: Callable[..., str], router: Any, *args: Any, **hints: Any) -> str:
@@ -363,46 +267,31 @@ def get_rollback_checks(wrapper: Any) -> dict[object, Callable[[], None]]:
     return checks
 
 
-def list_enclosing(own: object) -> Iterator[Enclosing]:
-    """A connection that commits has left its atomic(), so `own` is never among them."""
+def list_enclosing() -> Iterator[Enclosing]:
     for wrapper in connections.all(initialized_only=True) if settings.configured and is_blocking.get() else ():
         if wrapper.connection is None or all(atomic._from_testcase for atomic in wrapper.atomic_blocks):
             continue
         # The servers' counts would include the data of a test, and except in PostgreSQL earlier transactions.
         is_exact = wrapper.vendor == "postgresql" and not wrapper.atomic_blocks[0]._from_testcase
-        is_written = vars(wrapper).get(HAS_WRITTEN)
-        if is_written or ((is_exact or is_written is None) and create_server(wrapper).count().writes):
-            is_certain = bool(is_written) or is_exact
-            yield Enclosing(f"an atomic() of {wrapper.alias!r}", "leave atomic() or ATOMIC_REQUESTS", is_certain)
-
-
-def watch_enclosing_atomics(warning: str = "") -> None:
-    """A transaction() has committed, or the work that `warning` describes."""
-    for wrapper in connections.all(initialized_only=True) if settings.configured else ():
-        for depth, atomic in enumerate(wrapper.atomic_blocks, 1):
-            if not atomic._from_testcase:
-                message = warning or (
-                    f"an atomic() of {wrapper.alias!r} has rolled back, but a transaction() inside it stays committed: "
-                    "leave atomic() or ATOMIC_REQUESTS first, and join that database in the transaction()"
-                )
-                get_rollback_checks(wrapper).setdefault(depth, functools.partial(warn_once, message))
+        if vars(wrapper).get(HAS_WRITTEN) or (is_exact and create_server(wrapper).count().writes):
+            yield Enclosing(f"an atomic() of {wrapper.alias!r}", "leave atomic() or ATOMIC_REQUESTS")
 
 
 def enter_atomic(original: Callable[[Any], None], atomic: Any) -> None:
     wrapper = transaction.get_connection(atomic.using)
+    if all(outer._from_testcase for outer in wrapper.atomic_blocks):
+        vars(wrapper)[HAS_WRITTEN] = False
+    if ((scope := current.get()) is None or scope.is_ordinary) and not (enlisted and wrapper in blocks):
+        return original(atomic)
     finish_close(wrapper)
     if current_handler.get() and (usage := blocks.get(wrapper)) and usage.is_autocommit_expected(wrapper):
         usage.recover(wrapper)
         atomic.savepoint = True
     if (usage := blocks.get(wrapper)) and usage.is_between_transactions(wrapper):
         usage.recover(wrapper)
-        if local := enlisted.get(id(wrapper.connection)):
-            local.count_transaction()
+        report_event("inner transaction", enlisted.get(id(wrapper.connection)))
         if usage.settings is not None:
             usage.settings.forget()
-    if all(outer._from_testcase for outer in wrapper.atomic_blocks):
-        vars(wrapper)[HAS_WRITTEN] = False
-        forget_transaction(wrapper.connection)
     scope = find_scope()
     if atomic.durable and scope is not None and scope.is_joined and wrapper in blocks:
         scope.explain("atomic(durable=True) must commit at its end, which the work of a joined request cannot")
@@ -424,6 +313,8 @@ def check_constraints(wrapper: Any) -> None:
 def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *details: object) -> None:
     """Without an exception, Django rolls back silently.  A step or a joined request would still report success."""
     wrapper = transaction.get_connection(atomic.using)
+    if not (wrapper.__dict__.get(ROLLBACK_CHECKS) or (enlisted and wrapper in blocks)):
+        return original(atomic, kind, *details)
     if kind is None and (scope := current.get()) is not None and (scope.is_joined or scope.step is not None):
         usage = blocks.get(wrapper)
         if wrapper.needs_rollback and usage is not None and wrapper.atomic_blocks[-2:] == [usage.atomic, atomic]:
@@ -463,32 +354,10 @@ def exit_atomic(original: Callable[..., None], atomic: Any, kind: object, *detai
     finally:
         if rolls_back:
             check()
-        if usage is not None:
-            usage.note_hooks(wrapper)
-            if usage.is_between_transactions(wrapper):  # an atomic() without a savepoint leaves its earlier writes
-                wrapper.rollback_exc = None
+        if usage is not None and usage.is_between_transactions(wrapper):
+            wrapper.rollback_exc = None  # an atomic() without a savepoint leaves its earlier writes
         if local_settings is not None and not wrapper.needs_rollback:
             run(local_settings.restore())
-
-
-def check_early_hook(wrapper: Any) -> None:
-    """A hook of the alias is about to run."""
-    if isinstance(scope := current.get(), Block) and scope.is_open and wrapper not in blocks and not is_incidental():
-        warn_once(EARLY_HOOK.format(describe_alias(wrapper)))
-
-
-def run_hooks(original: Callable[[Any], None], wrapper: Any) -> None:
-    if wrapper.run_on_commit:
-        check_early_hook(wrapper)
-    original(wrapper)
-
-
-def add_hook(original: Callable[..., None], wrapper: Any, *args: Any, **options: Any) -> None:
-    if not wrapper.in_atomic_block:
-        check_early_hook(wrapper)
-    original(wrapper, *args, **options)
-    if usage := blocks.get(wrapper):
-        usage.note_hooks(wrapper)
 
 
 def commit(original: Callable[[Any], None], wrapper: Any) -> None:
@@ -566,29 +435,11 @@ def finish_closes() -> None:
 
 
 def ensure_connection(original: Callable[[Any], None], wrapper: Any) -> None:
-    finish_close(wrapper)
+    if enlisted:
+        finish_close(wrapper)
+    if run_statement not in wrapper.execute_wrappers and wrapper.connection is not None:  # it is older than the hooks
+        watch_connection(wrapper)
     original(wrapper)
-
-
-def forget_outcome(**_: object) -> None:
-    current_outcome.set(None)
-
-
-def note_response(response: Any) -> None:
-    if (outcome := current_outcome.get()) is not None:
-        outcome.note_status(response.status_code)
-        forget_outcome()
-
-
-def close_response(original: Callable[[Any], None], response: Any) -> None:
-    note_response(response)
-    original(response)
-
-
-def send_response(original: Callable[..., Any], handler: Any, response: Any, send: Any) -> Any:
-    """With ASGI, the response is closed in another context than the view's."""
-    note_response(response)
-    return original(handler, response, send)
 
 
 def replace_method(owner: type, name: str, replacement: Callable[..., Any]) -> None:
@@ -597,16 +448,14 @@ def replace_method(owner: type, name: str, replacement: Callable[..., Any]) -> N
     _methods.replace_method(owner, name, replacement)
 
 
-for method_name in "_execute", "_executemany", "callproc":
-    replace_method(CursorWrapper, method_name, run_statement)
+connection_created.connect(watch_connection)
+for method_name in COPY_METHODS:
+    setattr(CursorWrapper, method_name, wrap_copy(method_name))
+replace_method(CursorWrapper, "callproc", call_procedure)
 replace_method(CursorWrapper, "__exit__", exit_cursor)
-replace_method(CursorWrapper, "__getattr__", get_cursor_attribute)
-replace_method(BaseDatabaseWrapper, "_prepare_cursor", prepare_cursor)
 replace_method(ConnectionRouter, "db_for_write", route_write)
 replace_method(transaction.Atomic, "__enter__", enter_atomic)
 replace_method(transaction.Atomic, "__exit__", exit_atomic)
-replace_method(BaseDatabaseWrapper, "on_commit", add_hook)
-replace_method(BaseDatabaseWrapper, "run_and_clear_commit_hooks", run_hooks)
 replace_method(BaseDatabaseWrapper, "commit", commit)
 replace_method(BaseDatabaseWrapper, "rollback", roll_back)
 replace_method(BaseDatabaseWrapper, "set_rollback", set_rollback)
@@ -615,7 +464,4 @@ replace_method(BaseDatabaseWrapper, "close", defer_close)
 replace_method(BaseDatabaseWrapper, "close_if_unusable_or_obsolete", close_if_obsolete)
 replace_method(BaseDatabaseWrapper, "ensure_connection", ensure_connection)
 replace_method(BaseDatabaseWrapper, "_close", close)
-replace_method(HttpResponseBase, "close", close_response)
-replace_method(ASGIHandler, "send_response", send_response)
-request_started.connect(forget_outcome)
 os.register_at_fork(before=finish_closes)

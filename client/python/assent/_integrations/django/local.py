@@ -2,44 +2,23 @@
 
 import contextlib
 import functools
-import weakref
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable
 from typing import Any
 
 from django.conf import settings
 from django.db import connections, transaction
-from django.db.backends.signals import connection_created
 
-from ..._base.blocking import is_blocking, run
-from ..._base.scope import current, install_hooks, log, outside, report_doubt, warn_once
-from ..._databases.database import ENDED, NO_ROLLBACK, Database, DiscardOnInterruption
+from ..._base.blocking import is_blocking
+from ..._base.scope import current, log, outside, warn_once
+from ..._databases.database import ENDED, NO_ROLLBACK, DiscardOnInterruption
 from ..._databases.drivers import wrap_connection
-from ..._databases.foreign import query
 from ..._databases.hook_threads import PendingHooks
 from ..._databases.local import Local
-from ..._databases.overwrites import Overwrites
 from ..._errors import Error, wrap_hook_errors
-from .hooks import REPLACED, Usage, blocks, commit_held_blocks, create_server, identify_database, stop_watching
+from .hooks import Usage, blocks, commit_held_blocks, create_server, identify_database, stop_watching
 
 HELD = "_assent_held"
-OWN_PACKAGES = "", "django", "assent"
 TENANT = "tenantSchema"  # in a step's payload
-OTHER_PATH = (
-    "a step within a transaction has a new connection, which lacks its caller's search_path and may change another "
-    "tenant's rows: set the path in a receiver of connection_created, or in the step and its callbacks"
-)
-UNOBSERVED = (
-    "{} follows Django's atomic(), but does not learn when the cluster commits a joined request or rolls back an AT "
-    "branch, so its cache may keep wrong rows: do not cache the tables that those change"
-)
-CHANGED = (
-    "a value that an on_commit() hook uses has changed since its atomic() ended, and in a joined request the hook runs "
-    "only after the caller's commit: bind a copy with functools.partial()"
-)
-CHANGED_GLOBAL = (
-    "an on_commit() hook of a joined request reads the global variable {}, which has changed while it waited for the "
-    "caller's commit: bind a copy with functools.partial(), or read it through a function if it is meant to be current"
-)
 
 
 class DjangoLocal(Local):
@@ -69,29 +48,11 @@ class DjangoLocal(Local):
         wrapper.cursor().close()  # a backend may set the search path for each cursor
         if has_tenants(wrapper):
             return await super().read_schemas() | {TENANT: wrapper.schema_name}
-        if wrapper.vendor == "postgresql" and (caller := getattr(wrapper, REPLACED, None)) and caller.connection:
-            with contextlib.suppress(wrapper.Database.Error):  # the caller's transaction has failed
-                if query(caller.connection, "show search_path") != query(wrapper.connection, "show search_path"):
-                    report_doubt(OTHER_PATH)
         return await super().read_schemas()
-
-    def watch_overwrites(self, overwrites: Overwrites) -> None:
-        install_hooks("._integrations.django.overwrites")
-        self.overwrites = overwrites
-
-    def has_snapshot(self) -> bool:
-        return self.handle.vendor == "mysql" and self.handle.isolation_level in (None, "repeatable read")
-
-    def is_between_transactions(self) -> bool:
-        return self._usage.is_between_transactions(self.handle)
 
     def share(self) -> None:
         super().share()
         self._usage.is_shared, self._usage.settings = True, self.settings
-
-    def list_listeners(self) -> list[object]:
-        receivers = (entry[1] for entry in connection_created.receivers)
-        return [receiver() if isinstance(receiver, weakref.ref) else receiver for receiver in receivers]
 
     async def check_idle(self) -> None:
         if self._is_in_test:
@@ -115,7 +76,6 @@ class DjangoLocal(Local):
             atomic.__enter__()
         self._atomic = self._usage.atomic = atomic
         if is_fenced:
-            install_hooks("._integrations.django.overwrites")
             await super().begin(is_fenced, prepared_id)
 
     async def flush(self) -> None:
@@ -127,25 +87,17 @@ class DjangoLocal(Local):
             raise Error("CONFLICT", f"{ENDED}, or set_rollback(True), on the alias {self.handle.alias!r}")
         if self.handle.atomic_blocks[-1:] != [self._atomic]:
             raise Error("CONFLICT", "an atomic() that was entered inside the block is still open")
-        is_finished_by_cluster = self._usage.is_shared or (self.database.is_fenced and not self.database.prepared_id)
-        if is_finished_by_cluster and self.has_written and (package := find_atomic_observer()):
-            warn_once(UNOBSERVED.format(package))
 
     def has_hooks(self) -> bool:
         return bool(self.handle.run_on_commit)
 
     def take_hooks(self, pending: PendingHooks) -> Callable[[], None] | None:
         hooks, self.handle.run_on_commit = self.handle.run_on_commit, []
-        tables = None if (scope := current.get()) is None else scope.tables
-        if tables is not None and self._usage.has_changed_hook():
-            tables.report(CHANGED, may_refuse=False)
         if is_recorded := bool(hooks) and self.xa_branch is not None:
             self.before_commit[pending] = functools.partial(pending.record, self.database)
 
         def run_hooks() -> None:
             for _, hook, is_robust in hooks:
-                for name in self._usage.list_changed_globals(hook) if tables and tables.policy != "allow" else ():
-                    warn_once(CHANGED_GLOBAL.format(name))
                 try:
                     hook()
                 except Exception:
@@ -166,17 +118,16 @@ class DjangoLocal(Local):
         """The rest of the view runs in the transaction, but an error there does not end it."""
         self._atomic._from_testcase = True  # or Django would refuse atomic(durable=True)
         setattr(self._atomic, HELD, True)
-        self._usage.has_statements, self.handle.rollback_exc = False, None
+        self.handle.rollback_exc = None
         self._usage.held_depth = len(self.handle.savepoint_ids)
 
     def can_end_hold(self) -> bool:
         return self._usage.is_autocommit_expected(self.handle)
 
-    async def resume(self) -> bool:
+    async def resume(self) -> None:
         self._usage.recover(self.handle)
         self._usage.held_depth = None
         await self.flush()
-        return self._usage.has_statements
 
     async def count_writes(self) -> int:
         return create_server(self.handle).count().writes
@@ -242,17 +193,6 @@ class DjangoLocal(Local):
                 self.handle.on_commit(hook, is_robust)  # outside a transaction, it runs at once
 
 
-def find_atomic_observer() -> str | None:
-    """The package, such as django-cachalot, that has replaced the end of atomic()."""
-    method: object = transaction.Atomic.__exit__
-    while method is not None:
-        package = str(getattr(method, "__globals__", {}).get("__name__", "")).partition(".")[0]
-        if package not in OWN_PACKAGES:
-            return package
-        method = getattr(method, "__wrapped__", None)
-    return None
-
-
 def is_in_test(wrapper: Any) -> bool:
     """In the transaction of a TestCase, whose data another connection would not see."""
     return (
@@ -275,44 +215,9 @@ def find_wrapper(handle: Any) -> Any:
     return wrapper
 
 
-@contextlib.contextmanager
-def suspend_transactions(alias: str) -> Iterator[None]:
-    """Give `alias` a new connection if it has a transaction, and every alias that is part of a block."""
-    own = find_wrapper(alias)
-    run(commit_held_blocks(own))  # a new connection would wait for their locks
-    is_busy = own.connection is not None and (own.in_atomic_block or not own.autocommit)
-    with contextlib.ExitStack() as stack:
-        for wrapper in connections.all(initialized_only=True):
-            if ((wrapper is own and is_busy) or wrapper in blocks) and not is_in_test(wrapper):
-                stack.callback(connections.__setitem__, wrapper.alias, wrapper)
-                copy = connections[wrapper.alias] = stack.enter_context(contextlib.closing(wrapper.copy()))
-                setattr(copy, REPLACED, wrapper)
-                if has_tenants(wrapper):
-                    copy.set_tenant(wrapper.tenant, wrapper.include_public_schema)
-        yield
-
-
-def list_replaced(alias: str) -> Iterator[Database]:
-    """The connections with transactions that `suspend_transactions()` has put aside."""
-    wrapper = connections[alias]
-    while (wrapper := getattr(wrapper, REPLACED, None)) is not None:
-        if wrapper.connection is not None:
-            yield wrap_connection(wrapper.connection)
-
-
 def has_tenants(wrapper: Any) -> bool:
     """Whether it has the backend of django-tenants."""
     return all(hasattr(wrapper, name) for name in ("set_tenant", "set_schema", "include_public_schema"))
-
-
-@contextlib.contextmanager
-def enter_tenant(alias: str, payload: Mapping[str, Any]) -> Iterator[None]:
-    """Give a callback the tenant of its step."""
-    with contextlib.ExitStack() as stack:
-        if TENANT in payload and has_tenants(wrapper := connections[alias]):
-            stack.callback(wrapper.set_tenant, wrapper.tenant, wrapper.include_public_schema)
-            wrapper.set_schema(payload[TENANT])
-        yield
 
 
 def open_django(handle: Any) -> Local:

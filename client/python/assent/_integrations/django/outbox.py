@@ -4,7 +4,6 @@ Django has no hook before a commit or after a rollback.  While a transaction has
 of its connection object are therefore replaced.
 """
 
-from collections.abc import Callable
 from typing import Any
 
 from ..._base.blocking import run
@@ -36,15 +35,11 @@ class Hooks:
         try:
             if not self.is_lost():
                 with self._wrapper.wrap_database_errors:
-                    run(self._prepare())
+                    run(self.pending.before_commit())
         except BaseException:
             self._abandon()
             raise
         self._end("commit")
-
-    async def _prepare(self) -> None:
-        self.pending.check_commit("._integrations.django.hooks", self._wrapper)
-        await self.pending.before_commit()
 
     def _abandon(self) -> None:
         """After an error that is not the database's, atomic() only turns autocommit on, which commits on MySQL."""
@@ -84,12 +79,6 @@ class DjangoSender:
 
     async def flush(self) -> None:
         """Django writes changes at once."""
-
-    def has_object_without_id(self) -> bool:
-        return False
-
-    def watch_updates(self, report: Callable[[str], None]) -> None:
-        """`save()` also writes unchanged values."""
 
     def get_pending(self) -> Pending:
         hooks: Hooks | None = vars(self._wrapper).get(HOOKS)

@@ -19,6 +19,8 @@ from .internals import Connect, has_autocommit_level, intercept_connect
 
 WATCH = "assent.watch"  # in Connection.info, which follows the driver's connection through the pool
 
+watches: set[int] = set()  # the ids of those that exist; without any, the listeners have no work for ordinary code
+
 
 def describe_engine(engine: Engine) -> str:
     url = engine.url
@@ -52,7 +54,7 @@ def create_server(connection: Connection) -> Server:
 
 
 def find_watch(connection: Connection) -> Watch | None:
-    return None if connection.closed or connection.invalidated else connection.info.get(WATCH)
+    return None if not watches or connection.closed or connection.invalidated else connection.info.get(WATCH)
 
 
 def commit_held_blocks(bind: Engine | Connection) -> None:
@@ -94,18 +96,22 @@ def listen_to_statements(name: str) -> None:
     def run_statement(cursor: Any, sql: str, *rest: Any) -> bool:
         """Return whether the statement has been sent."""
         context = rest[-1]
+        if not watches and ((scope := current.get()) is None or scope.is_ordinary):
+            return False
         if context is None or not (connection := context.root_connection).in_transaction():  # it is being set up
             return False
         check_abandoned(lambda: connection)
         if id(connection.connection.driver_connection) in enlisted:
             return False
         engine = connection.engine
-        scope, watch = find_watching_scope(engine.pool, lambda: describe_engine(engine)), find_watch(connection)
+        scope, watch = find_watching_scope(), find_watch(connection)
         commit_held_blocks(engine)
         if scope is None and watch is None:
             return False
         if watch is None:
             watch = connection.info[WATCH] = Watch(describe_engine(engine), create_server(connection))
+            watches.add(id(watch))
+            weakref.finalize(watch, watches.discard, id(watch))
         if scope is not None and not engine.dialect.is_async:
             scope.call_at_end(watch, watch.note_end_of_block)
         if isinstance(scope, Block):
@@ -133,7 +139,7 @@ for event_name in "do_execute", "do_executemany", "do_execute_no_params":
 
 def watch_raw_connection(engine: Engine, pooled: Any) -> None:
     """The application uses the driver's cursors, so only its commit passes the library."""
-    scope = find_watching_scope(engine.pool, lambda: describe_engine(engine))
+    scope = find_watching_scope()
     if scope is None or engine.dialect.is_async or "commit" in vars(pooled):
         return
     connection = pooled.dbapi_connection
@@ -160,7 +166,11 @@ def open_raw_connection(original: Callable[[Engine], Any], engine: Engine) -> An
     commit_held_blocks(engine)  # which may have the pool's last connection
     pooled = original(engine)
     # SQLAlchemy's own Connection gets its driver's connection in the same way.
-    if current.get() is not None and name_calling_module().partition(".")[0] not in ("", "sqlalchemy"):
+    if (
+        (scope := current.get())
+        and not scope.is_ordinary
+        and name_calling_module().partition(".")[0] not in ("", "sqlalchemy")
+    ):
         watch_raw_connection(engine, pooled)
     return pooled
 

@@ -3,24 +3,20 @@
 import contextlib
 import functools
 import inspect
-import weakref
 from collections.abc import Callable, Iterator
 from typing import Any, TypeVar, cast
 
 import sqlalchemy
 from sqlalchemy import Connection, Engine, Pool, QueuePool, util
-from sqlalchemy.orm import InstanceState, Mapper, Session, SessionTransaction
+from sqlalchemy.orm import InstanceState, Session, SessionTransaction
 
 from ..._base.methods import replace_method
-from ..._base.scope import warn_once
 
 T = TypeVar("T")
 Connect = Callable[[Any, Any], Connection]  # takes an engine or connection, and execution options
 
 # In Session.info of assent.sqlalchemy.begin(): by resource, the connection that has joined.
 JOINED = "assent.joined"
-
-checked_engines: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
 def intercept_connect(transaction: SessionTransaction, connect: Callable[[Connect, Any, Any], Connection]) -> None:
@@ -49,27 +45,20 @@ def prepare_commit(transaction: SessionTransaction) -> None:
     transaction._prepare_impl()
 
 
-def listen_to_changes(
-    on_change: Callable[[Session], None], on_detached: Callable[[Any], None], on_merge: Callable[[Any], None]
-) -> None:
-    """No event reports that an object is changed, deleted or merged.  The last two get the state of a detached one."""
+def listen_to_changes(listener: Callable[[Session], None]) -> None:
+    """No event reports that an object is changed or deleted before the flush."""
 
-    def follow(
-        listener: Callable[..., None], original: Any, owner: Any, first: Any, /, *args: Any, **named: Any
-    ) -> Any:
-        result = original(owner, first, *args, **named)
-        listener(owner, first)
-        return result
-
-    def note_change(state: Any, _: object) -> None:
+    def note_change(original: Any, state: Any, /, *args: Any, **options: Any) -> None:
+        original(state, *args, **options)
         if (session := state.session) is not None:
-            on_change(session)
-        elif state.key is not None:
-            on_detached(state)
+            listener(session)
 
-    replace_method(InstanceState, "_modified_event", functools.partial(follow, note_change))
-    replace_method(Session, "_delete_impl", functools.partial(follow, lambda session, _: on_change(session)))
-    replace_method(Session, "_merge", functools.partial(follow, lambda _, state: on_merge(state)))
+    def note_deletion(original: Any, session: Session, /, *args: Any, **options: Any) -> None:
+        original(session, *args, **options)
+        listener(session)
+
+    replace_method(InstanceState, "_modified_event", note_change)
+    replace_method(Session, "_delete_impl", note_deletion)
 
 
 def listen_to_closing(listener: Callable[[Connection, Any], None]) -> None:
@@ -105,22 +94,6 @@ async def call(is_async: bool, function: Callable[[], T]) -> T:
 
 def autoflush(session: Session) -> None:
     session._autoflush()
-
-
-def is_row_update(mapper: Any, identity: tuple[object, ...], statement: object, parameters: Any) -> bool:
-    """Whether a flush is updating just that row, with the mapper's plain statement."""
-    if statement is not mapper.base_mapper._memoized_values.get(("update", mapper.persist_selectable), mapper):
-        return False
-    rows = parameters if isinstance(parameters, list) else []
-    return [tuple(row.get(column._label) for column in mapper.primary_key) for row in rows] == [identity]
-
-
-def has_only_given_values(context: Any) -> bool:
-    """Whether SQLAlchemy has built the write, and knows of no value that the server computes, except for the key."""
-    if context is None or not context.is_crud:
-        return False
-    groups = (getattr(context.compiled, name, None) or () for name in ("postfetch", "implicit_returning"))
-    return all(getattr(column, "primary_key", False) for group in groups for column in group)
 
 
 def has_autocommit_level(connection: Connection) -> bool:
@@ -168,13 +141,6 @@ class CoreSession(Session):
         dispatch.after_commit = MutedListeners(get_after_commit(self))
 
 
-def has_own_listeners(connection: Connection) -> bool:
-    """Whether it has listeners of statements beyond those of its engine."""
-    dispatch: Any = connection.dispatch
-    names = "before_execute", "after_execute", "before_cursor_execute", "after_cursor_execute"
-    return any(getattr(dispatch, name).local.listeners for name in names)
-
-
 def get_after_commit(session: Session) -> Any:
     listeners: Any = session.dispatch.after_commit
     return listeners.for_modify(session.dispatch)
@@ -182,12 +148,6 @@ def get_after_commit(session: Session) -> Any:
 
 def has_after_commit(session: Session) -> bool:
     return bool(get_after_commit(session))
-
-
-def has_after_rollback(session: Session) -> bool:
-    """A listener of the application."""
-    dispatch: Any = session.dispatch
-    return not all(map(is_own_listener, (*dispatch.after_rollback, *dispatch.after_soft_rollback)))
 
 
 def is_own_listener(listener: object) -> bool:
@@ -230,7 +190,6 @@ class DeferredHooks:
     """
 
     def __init__(self) -> None:
-        self.on_commit: Callable[[], object] = int  # not for a savepoint of the application
         self._is_committing = False
         self._calls: list[Callable[[], object]] = []
 
@@ -247,8 +206,6 @@ class DeferredHooks:
 
     def _note_commit(self, listeners: Any, session: Session) -> None:
         self._is_committing = bool(listeners) and not session.in_nested_transaction()
-        if not session.in_nested_transaction():
-            self.on_commit()
 
     def _note_end(self, listeners: Any, session: Session, transaction: SessionTransaction) -> None:
         is_deferred, self._is_committing = self._is_committing and transaction.parent is None, False
@@ -267,25 +224,6 @@ class DeferredHooks:
             self._calls.pop(0)()
 
 
-def list_factory_listeners() -> list[str]:
-    """Those that only a subclass of `Session` has.  Each `sessionmaker` makes one."""
-    dispatch: Any = Session.dispatch
-    return sorted(
-        f"{getattr(listener, '__name__', 'a listener')} of {name}"
-        for name in dispatch._event_names
-        for classes in [dict(getattr(dispatch, name)._clslevel)]
-        for listener in {one for each in classes.values() for one in each if one not in classes.get(Session, ())}
-    )
-
-
-def check_factories(engine: object, remedy: str) -> None:
-    """Before a plain session is opened.  The engine of a `sessionmaker` cannot be found from its class."""
-    if engine not in checked_engines:
-        checked_engines.add(engine)
-        if listeners := list_factory_listeners():
-            warn_once(f"a sessionmaker has listeners that assent's session lacks ({', '.join(listeners)}): {remedy}")
-
-
 def check_methods() -> None:
     for owner, name, count in (
         (SessionTransaction, "_connection_for_bind", 3),
@@ -298,21 +236,16 @@ def check_methods() -> None:
         (Connection, "_get_required_transaction", 1),
     ):
         inspect.signature(getattr(owner, name)).bind(*[None] * count)
-    inspect.signature(Session._merge).bind_partial(None, state=None)
     inspect.getattr_static(sqlalchemy.NestedTransaction, "_savepoint")
     count_connections(QueuePool(cast(Any, object)))
     for name in {"_dbapi_connection", "_execution_options"} - set(Connection.__init__.__code__.co_names):
         raise AttributeError(f"Connection has no {name}")
     if "_connections" not in SessionTransaction.__init__.__code__.co_names:
         raise AttributeError("SessionTransaction has no _connections")
-    if "_memoized_values" not in Mapper._memo.__code__.co_names:
-        raise AttributeError("Mapper has no _memoized_values")
-    inspect.getattr_static(sqlalchemy.Column, "_label")
 
 
 def check_listeners() -> None:
     """Without a commit, which the application's listeners on all sessions would see."""
-    list_factory_listeners()
     session = Session()
     with mute_after_commit(session):
         sqlalchemy.event.listen(session, "after_commit", check_methods)

@@ -13,18 +13,12 @@ from typing import Any
 from sqlalchemy import Connection, Engine, event
 from sqlalchemy.orm import Session, SessionTransaction
 
+from ..._base.inspection import report_event
 from ..._base.methods import name_calling_module, replace_method
-from ..._base.scope import REMEDY, current, report_doubt, warn_or_refuse
 from .hooks import watch_raw_connection
-from .internals import CoreSession, LazyConnection, has_own_listeners
+from .internals import CoreSession, LazyConnection
 from .joined_sessions import RESUMES, Binding, find_binding
 from .local import sessions
-
-SEPARATE = (
-    "a joined request takes the driver's connection of a Connection that has no transaction in the request, so its "
-    f"work does not share the outcome: take it within engine.begin() or a session, {REMEDY}"
-)
-LISTENERS = "the statements of a joined request skip the listeners of a single Connection: listen to its engine"
 
 
 class JoinedConnection(LazyConnection):
@@ -53,8 +47,7 @@ class JoinedConnection(LazyConnection):
             if not super().in_transaction():
                 self._begin_separately()
             return getattr(super(), name)(*args, **options)
-        if has_own_listeners(self):
-            report_doubt(LISTENERS)
+        report_event("connection", self, False)
         if self._session.in_transaction():
             return getattr(self._session.connection(), name)(*args, **options)
         # After a query it gives the branch back, because the application may keep it open beside other sessions.
@@ -110,7 +103,7 @@ class JoinedConnection(LazyConnection):
         pooled, caller = super().connection, sys._getframe().f_back  # in a greenlet, there is no caller
         package = "" if caller is None else str(caller.f_globals.get("__package__")).partition(".")[0]
         if package not in ("assent", "sqlalchemy") and self not in sessions and find_binding() is self._binding:
-            warn_or_refuse(current.get(), SEPARATE, is_due=True)
+            report_event("connection", self, True)
             watch_raw_connection(self.engine, pooled)
         return pooled
 
@@ -167,8 +160,9 @@ def pause_connection(session: Session, transaction: SessionTransaction) -> None:
 
 
 def connect(open_connection: Callable[[Engine], Connection], engine: Engine) -> Connection:
-    binding, package = find_binding(), name_calling_module()
-    if binding is None or engine not in binding.connections or package.startswith(("assent.", "sqlalchemy.orm.")):
+    binding = find_binding()
+    is_joined = binding is not None and engine in binding.connections
+    if binding is None or not is_joined or name_calling_module().startswith(("assent.", "sqlalchemy.orm.")):
         return open_connection(engine)
     return JoinedConnection(engine, binding)
 

@@ -18,22 +18,15 @@ from sqlalchemy.engine import ExceptionContext
 from sqlalchemy.orm import Session, SessionTransaction
 
 from ..._base.blocking import identify_caller, is_in_event_loop, resolve, run, shield
-from ..._base.scope import background, current, warn_once
+from ..._base.inspection import report_event
+from ..._base.scope import current
 from ..._databases.foreign import read_error_code
-from ..._databases.local import Local
+from ..._databases.local import Local, enlisted
 from ..._services.joined import Stack
 from ..._transactions.lock_waits import statement_scopes
 from ..._transactions.transaction import BaseTransaction
 from .hooks import is_autocommit
-from .internals import (
-    Connect,
-    CoreSession,
-    call,
-    has_after_commit,
-    has_after_rollback,
-    intercept_connect,
-    replace_options,
-)
+from .internals import Connect, CoreSession, call, has_after_commit, intercept_connect, replace_options
 from .local import sessions
 from .rollbacks import find_watch, has_pending_changes
 
@@ -62,10 +55,6 @@ END = "_assent_end"  # of a SessionTransaction
 RESUMES = "assent.resumes"  # in Session.info: it was the library that ended its last transaction
 STILL_RUNNING = "a task is still running a statement at the end of a joined request: await the task"
 HOOKS = "a joined request commits after its response, and cannot run after_commit listeners: use the outbox or a step"
-ROLLBACK_HOOKS = (
-    "a session of a joined request has committed, so its after_rollback listeners do not run if the caller rolls back: "
-    "undo that work in the compensation of a step"
-)
 
 
 def buffer_stream(connection: Connection) -> None:
@@ -151,7 +140,7 @@ class Binding:
     def _begin_turn(self, session: Session, connection: Connection) -> tuple[Any, dict[str, str]]:
         """A session gets nothing of another.  Return what the one that waits has set."""
         if not session.info.pop(RESUMES, False):
-            self.locals[connection].count_transaction()
+            report_event("inner transaction", self.locals[connection])
         options = connection.get_execution_options()
         replace_options(connection, connection.engine.get_execution_options())
         return options, self._replace_settings(connection, {})
@@ -207,7 +196,6 @@ class Binding:
                 raise self.tx._fail(OVERLAP)
             if not connection.dialect.is_async and is_in_event_loop():
                 self.blocks_loop = True
-                warn_once(BLOCKED_LOOP)
             mode = session.join_transaction_mode
             session.join_transaction_mode = "create_savepoint" if has_savepoint else "rollback_only"
             try:
@@ -283,15 +271,14 @@ def end_turns(session: Session, transaction: SessionTransaction) -> None:
 
 @event.listens_for(Session, "before_commit")
 def refuse_hooks(session: Session) -> None:
-    if (binding := find_binding()) and not isinstance(session, CoreSession):
-        if has_after_commit(session):
-            raise binding.tx._fail(HOOKS)
-        if has_after_rollback(session) and (tables := binding.tx._scope.tables) is not None:
-            tables.report(ROLLBACK_HOOKS, may_refuse=False)
+    if (binding := find_binding()) and not isinstance(session, CoreSession) and has_after_commit(session):
+        raise binding.tx._fail(HOOKS)
 
 
 @event.listens_for(Engine, "before_cursor_execute")
 def record_statement(connection: Connection, *details: object) -> None:
+    if not enlisted:
+        return
     if connection in sessions:
         busy.add(connection)
     if not connection.dialect.is_async and (binding := find_binding()) and is_in_event_loop():
@@ -302,7 +289,8 @@ def record_statement(connection: Connection, *details: object) -> None:
 def forget_statement(connection: Connection | None, *details: object) -> None:
     if connection is not None:
         busy.discard(connection)
-    statement_scopes.pop(threading.get_ident(), None)
+    if statement_scopes:
+        statement_scopes.pop(threading.get_ident(), None)
 
 
 @event.listens_for(Engine, "handle_error")
@@ -328,7 +316,6 @@ async def join_engines(tx: Any, engines: Mapping[str, Any], before: Stack, after
     for resource, engine in sorted(engines.items()):
         connection = await resolve(engine.connect())
         after.push_async_callback(close, connection)
-        after.enter_context(background.watch(engine.pool))
         synchronous = getattr(connection, "sync_connection", connection)
         commits_alone = is_autocommit(synchronous)
         await resolve(tx.join(resource, connection))

@@ -10,26 +10,24 @@ import weakref
 from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
 
-from sqlalchemy import Connection, RootTransaction, StaticPool, event, exc, util
+from sqlalchemy import Connection, RootTransaction, event, exc, util
 from sqlalchemy.orm import Session, SessionTransaction
 
 from ..._base.blocking import is_blocking, run, shield
 from ..._base.handler import current_handler
-from ..._base.scope import check_abandoned, report_doubt
-from ..._databases.database import ENDED, NO_COMMIT, list_classes
+from ..._base.integrations import list_classes
+from ..._base.scope import check_abandoned
+from ..._databases.database import ENDED, NO_COMMIT
 from ..._databases.drivers import wrap_connection
 from ..._databases.local import HAS_TRANSACTION, Local
-from ..._databases.overwrites import Overwrites
 from ..._databases.postgresql import Asyncpg
 from ..._errors import Error, wrap_hook_errors
 from .hooks import create_server, identify_database
 from .internals import (
-    Connect,
     DeferredHooks,
     call,
     call_after_commit,
     has_after_commit,
-    intercept_connect,
     mute_after_commit,
     mute_empty_commit,
     prepare_commit,
@@ -110,29 +108,8 @@ class ConnectionLocal(Local):
         translated = {"translatedSchemas": " ".join(sorted(map(str, names.values())))} if names else {}
         return await super().read_schemas() | translated
 
-    def watch_overwrites(self, overwrites: Overwrites) -> None:
-        self.overwrites = overwrites
-
     async def call_framework(self, function: Callable[[], object]) -> None:
         await self._call(function)
-
-    def _get_isolation(self) -> object:
-        level = self._connection.get_execution_options().get("isolation_level")
-        return level or self._connection.default_isolation_level
-
-    def has_snapshot(self) -> bool:
-        return super().has_snapshot() and self._get_isolation() == "REPEATABLE READ"
-
-    def count_transaction(self) -> None:
-        """Sessions that have only read, such as that of a dependency which loads the user, leave nothing behind."""
-        has_locked = self.usage is not None and self.usage.locks is not None and self.usage.locks.has_locked
-        has_traces = self.has_written or self.has_hidden_write or has_locked
-        if has_traces or not self.transactions or self._get_isolation() != "READ COMMITTED":
-            super().count_transaction()
-
-    def list_listeners(self) -> list[object]:
-        engine = self._connection.engine
-        return [*engine.dispatch.begin, *engine.dispatch.engine_connect, *engine.pool.dispatch.checkout]
 
     def _listen(self, target: object, name: str, listener: Callable[..., object]) -> None:
         event.listen(target, name, listener)
@@ -177,9 +154,6 @@ class ConnectionLocal(Local):
 
     async def count_writes(self) -> int:
         return (await self._call(create_server(self._connection).count)).writes
-
-    def can_connect(self) -> bool:
-        return not isinstance(self._connection.engine.pool, StaticPool)
 
     async def run_aside(self, function: Callable[[Any], None]) -> None:
         def connect_and_call() -> None:
@@ -263,17 +237,6 @@ class SessionLocal(ConnectionLocal):
             session.connection({"bind": self._connection})  # which from now on also stands for its engine
         finally:
             session.join_transaction_mode = mode
-        intercept_connect(self._transaction, self._check_options)
-
-    def _check_options(self, connect: Connect, bind: Any, options: Any) -> Connection:
-        """Without the block, they would have applied if the session had not run a statement yet."""
-        known = {
-            "isolation_level": self._connection.default_isolation_level,
-            **self._connection.get_execution_options(),
-        }
-        for name in (name for name, value in (options or {}).items() if known.get(name) != value):
-            report_doubt(f"a session's option {name} is ignored, because its block has begun: set it on the engine")
-        return connect(bind, options)
 
     async def begin(self, is_fenced: bool = False, prepared_id: str = "") -> None:
         await super().begin(is_fenced, prepared_id)

@@ -1,7 +1,7 @@
-"""Sends messages in the transaction of a SQLAlchemy session.
+"""Sends messages in the transaction of a SQLAlchemy session.  This module adds listeners when it is imported.
 
-The first send may import this module, perhaps within a listener, and SQLAlchemy fails if a listener is added to the
-running event.  So `_sqlalchemy`, which listens to `before_commit` and `after_begin`, must not be imported here.
+The first send may import it, perhaps within a listener, and SQLAlchemy fails if a listener is added to the running
+event.  So it must not listen to the events in which applications send, such as `before_commit`.
 """
 
 import functools
@@ -9,22 +9,17 @@ import itertools
 import re
 import sys
 import weakref
-from collections.abc import Callable, Coroutine
+from collections.abc import Coroutine
 from typing import Any
 
 from sqlalchemy import Connection, CursorResult, Engine, TextClause, event, exc, text, util
-from sqlalchemy.orm import Session, SessionTransaction, object_mapper
+from sqlalchemy.orm import Session, SessionTransaction
 
-from ..._base.blocking import is_blocking, is_in_event_loop, run
-from ..._base.methods import replace_method
+from ..._base.blocking import is_blocking, run
+from ..._base.integrations import list_classes
 from ..._base.scope import log, warn_once
-from ..._databases.database import list_classes
 from ..._databases.drivers import wrap_connection
 from ..._databases.local import enlisted
-from ..._databases.sql_text import LOCKING_READ
-from ..._diagnostics.missed_rows import forget_message
-from ..._diagnostics.outbox_unlocked import ASSIGNMENTS, check_flush, get_assignments
-from ..._diagnostics.sqlalchemy_drops import check_last_detached, last_detached
 from ..._errors import Error
 from ..._outbox.outbox import Pending
 from .internals import JOINED, autoflush, call, has_begun
@@ -37,12 +32,6 @@ REUSED = "assent.outbox.reused"
 HANDLED = "assent.outbox.handled"
 # In Connection.info: its transaction has written nothing but messages.  As an execution option: the statement is ours.
 ONLY_MESSAGES = "assent_outbox_only"
-# In Connection.info, the statements of its transaction that have read with a lock.
-LOCKING_READS = "assent.outbox.locks"
-SHARED_SESSION = (
-    "send() has got a thread's scoped_session in an event loop, whose tasks share it.  Another request's rollback may "
-    "undo the writes that precede the message: give each request a session of its own"
-)
 UNBOUND = "send() uses the session's default database, and it has none: give the session the outbox's engine as bind="
 NOT_COMMITTED = (
     "a session has ended without commit() after send(), so its messages are not delivered: "
@@ -55,8 +44,6 @@ undecided: weakref.WeakKeyDictionary[Pending, Any] = weakref.WeakKeyDictionary()
 lost: weakref.WeakSet[Pending] = weakref.WeakSet()
 # Those among them that are only a savepoint in the transaction of their connection.
 savepoints: weakref.WeakKeyDictionary[object, Pending] = weakref.WeakKeyDictionary()
-
-replace_method(Session, "flush", check_flush)
 
 
 def decide(pending: Pending) -> bool:
@@ -86,7 +73,6 @@ def take_pending(connection: Connection) -> list[Pending]:
 def forget_messages(connection: Connection) -> None:
     """Those of a transaction that has rolled back."""
     take_pending(connection)
-    get_info(connection).pop(LOCKING_READS, None)
     get_info(connection)[ONLY_MESSAGES] = True
 
 
@@ -94,14 +80,10 @@ def forget_messages(connection: Connection) -> None:
 def record_write(connection: Connection, cursor: Any, sql: str, values: object, context: Any, many: bool) -> None:
     if context and (context.is_crud or not cursor.description) and ONLY_MESSAGES not in context.execution_options:
         get_info(connection).pop(ONLY_MESSAGES, None)
-    elif ("for" in (text := sql.lower()) or "share" in text) and LOCKING_READ.search(text):
-        get_info(connection).setdefault(LOCKING_READS, set()).add(sql)
 
 
 @event.listens_for(Engine, "rollback")
 def record_loss(connection: Connection) -> None:
-    for pending in get_info(connection).get(PENDING, ()):
-        forget_message(pending.database.connection)
     if get_info(connection).pop(ONLY_MESSAGES, False):
         lost.update(connection.info.get(PENDING, ()))
 
@@ -113,8 +95,6 @@ def order_messages(connection: Connection, *xid: object) -> None:
     sent = take_pending(connection)
     for pending in sent:
         decide(pending)
-        pending.check_commit("._integrations.sqlalchemy.rollbacks", connection.get_transaction())
-        check_last_detached()
     for pending in filter(Pending.has_last_step, sent):
         try:
             run_hook(pending, pending.before_commit())
@@ -145,9 +125,6 @@ def release_messages(session: Session, transaction: SessionTransaction) -> None:
     """A transaction that follows another and has only messages is the mistake of sending after the commit."""
     if transaction.parent is not None:
         return
-    session.info.pop(ASSIGNMENTS, None)
-    if last_detached.get():
-        last_detached.set(None)
     is_reused, session.info[REUSED] = REUSED in session.info, True
     error, handled = sys.exc_info()[1], session.info.pop(HANDLED, None)
     for pending in session.info.pop(PENDING, {}).values():
@@ -188,14 +165,6 @@ class SessionSender:
         """As before a query."""
         await call(self.database.is_async, lambda: autoflush(self._session))
 
-    def has_object_without_id(self) -> bool:
-        return any(None in object_mapper(one).primary_key_from_instance(one) for one in self._session.new)
-
-    def watch_updates(self, report: Callable[[str], None]) -> None:
-        assignments = get_assignments(self._session)
-        assignments.watch(self._connection.info.setdefault(LOCKING_READS, set()), report)
-        assignments.check(self._session)
-
     def _find_savepoint(self) -> object:
         """The one that stands for the session's transaction, if that is certain."""
         is_nested = (
@@ -235,6 +204,4 @@ async def open_session(handle: Any, resource: str) -> SessionSender:
     is_async = session is not target
     if is_async == is_blocking.get():
         raise TypeError("a Session needs Outbox, and an AsyncSession needs AsyncOutbox")
-    if is_scoped and isinstance(handle.registry, util.ThreadLocalRegistry) and is_in_event_loop():
-        warn_once(SHARED_SESSION)
     return await call(is_async, lambda: SessionSender(session, resource))

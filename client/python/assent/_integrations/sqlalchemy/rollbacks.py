@@ -3,46 +3,30 @@
 import contextlib
 import contextvars
 import functools
-import gc
 import sys
 import weakref
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from sqlalchemy import Connection, Engine, NestedTransaction, RootTransaction, event
+from sqlalchemy import Connection, Engine, NestedTransaction, event
 from sqlalchemy.engine import ExceptionContext
 from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin
 
 from ..._base.blocking import identify_caller
 from ..._base.methods import name_calling_module, replace_method
-from ..._base.scope import Block, Scope, current, warn_once
+from ..._base.scope import Block, Scope, current
 from ..._databases.enclosing import Enclosing
 from ..._databases.foreign import has_written
-from ..._databases.local import (
-    check_other_connection,
-    enlisted,
-    find_markers,
-    finish_results,
-    follow_failure,
-    follow_statement,
-)
-from ..._databases.savepoints import Effect, Span, check_last_call, find_scope, record_effect
+from ..._databases.local import Statement, enlisted, find_markers, finish_results, follow_statement
+from ..._databases.savepoints import Effect, Span, find_scope, record_effect
 from ..._databases.sql_text import read_start
-from ..._diagnostics.missed_rows import ENDED_BY_DRIVER, forget_transaction, get_outside_transaction, transactions
-from ..._diagnostics.sqlalchemy_drops import forget_detached, watch_detached
-from . import overwrites as _sqlalchemy_overwrites  # noqa: F401  (for its listeners)
 from .hooks import create_server, describe_engine, end_watch, is_autocommit
 from .hooks import find_watch as find_connection_watch
-from .internals import JOINED, has_only_given_values, listen_to_changes, listen_to_closing, renew_savepoint
+from .internals import listen_to_changes, listen_to_closing, renew_savepoint
 
 WATCH = "_assent_watch"  # of a SessionTransaction
 WRITERS_MAX = 8
 CLOSED = "a session was closed with changes that it had not committed: call commit(), or rollback() to discard them"
-LATE = "a task has changed a session after its block had ended, and nothing has committed that: await it in the block"
-UNFLUSHED = (
-    "a savepoint has rolled back, but an object of another session was changed inside it, and may still be written: "
-    "set a savepoint in each session"
-)
 UNCOMMITTED = (
     "a session that is not part of the block has uncommitted changes at its end: join it, or declare a deliberate "
     "write by beginning it in assent.outside()"
@@ -53,14 +37,6 @@ rollback_hooks: weakref.WeakKeyDictionary[object, list[Callable[[Connection], No
 # The transactions of connections, and the sessions, that have got changes outside any block, each with its caller's id.
 writers: contextvars.ContextVar[tuple[tuple[weakref.ref[Any], int], ...]] = contextvars.ContextVar(
     "assent_writers", default=()
-)
-# The warnings that are due if one of these writers ends without a commit.
-rollback_warnings: weakref.WeakKeyDictionary[object, str] = weakref.WeakKeyDictionary()
-# The transactions and sessions that were open when this module was imported.  Nothing says which thread has them.
-unseen = weakref.WeakSet(
-    found.session if isinstance(found, SessionTransaction) else found
-    for found in gc.get_referrers(RootTransaction, SessionTransaction)
-    if type(found) in (RootTransaction, SessionTransaction) and hasattr(found, "is_active") and found.is_active
 )
 
 
@@ -75,32 +51,9 @@ def record_writer(writer: object) -> None:
         writers.set((*writers.get()[-WRITERS_MAX:], entry))
 
 
-def list_open_writers() -> list[object]:
-    found = (writer() for writer, caller in writers.get() if caller == hash(identify_caller()))
-    return list(filter(is_uncommitted, found))
-
-
-def watch_enclosing_writers(warning: str) -> None:
-    """The work that `warning` describes has committed by itself."""
-    for writer in list_open_writers():
-        owner: Any = writer if isinstance(writer, Session) else getattr(writer, "connection", None)
-        rollback_warnings.update(dict.fromkeys(filter(None, (writer, owner.get_nested_transaction())), warning))
-
-
-def report_rollback(writer: object) -> None:
-    if writer is not None and (warning := rollback_warnings.pop(writer, "")):
-        warn_once(warning)
-
-
-def list_enclosing(own: object) -> Iterator[Enclosing]:
-    for writer in list_open_writers():
-        if writer is not own:
-            yield Enclosing("a transaction of SQLAlchemy", "commit it first, or write in the block", True)
-    while unseen and own is None:
-        with contextlib.suppress(KeyError, RuntimeError):  # another thread is at work
-            if is_uncommitted(unseen.pop()):
-                remedy = "if it has written, commit it first or write in the block,"
-                yield Enclosing("a transaction of SQLAlchemy that is older than the library's hooks", remedy, False)
+def list_enclosing() -> Iterator[Enclosing]:
+    if any(is_uncommitted(writer()) for writer, caller in writers.get() if caller == hash(identify_caller())):
+        yield Enclosing("a transaction of SQLAlchemy", "commit it first, or write in the block")
 
 
 def has_pending_changes(session: Session) -> bool:
@@ -121,11 +74,10 @@ class SessionWatch:
         self.span = Span(scope.effects[-1], "a begin_nested()" if transaction.nested else "a session's transaction")
         self.is_committing = False
         self.is_open = True
+        self.has_lost_work = False  # by a rollback
         self.is_failing = False  # an exception is about to close the session
         self.earlier_writes: dict[Connection, int] = {}  # of the members on which it is a savepoint
-        self.change: Effect | None = None  # the first change of an object since the last flush
         self._outlived: Block | None = None  # at whose end it had unflushed changes
-        self._is_late = False  # a task has used it after the successful end of its block
         self._has_lost_write = False
         self._has_failed_statement = False
         self._exception = id(sys.exception())
@@ -136,9 +88,8 @@ class SessionWatch:
 
     def enter(self, scope: Scope) -> None:
         """Except in a step, the session may belong to a block around this one."""
-        while isinstance(scope, Block) and isinstance(scope._outer, Block):
-            scope = scope._outer
-        self._is_late |= isinstance(scope, Block) and scope._watches and not scope.is_open and not scope.has_failed
+        while isinstance(scope, Block) and isinstance(scope.outer, Block):
+            scope = scope.outer
         if isinstance(scope, Block) and scope._watches and scope.is_open and self not in scope.final_checks:
             scope.final_checks[self] = functools.partial(self._check_at_end, scope)
             self._blocks = [*(block for block in self._blocks if block.is_open), scope]
@@ -155,9 +106,6 @@ class SessionWatch:
                 block.suspect(UNCOMMITTED)
 
     def check_flush(self) -> None:
-        change, self.change = self.change, None
-        if change is not None and change.savepoint and isinstance(scope := find_scope(), Block):
-            scope.warn_before_commit(UNFLUSHED)
         if self._outlived is not None and self._outlived.has_failed:
             self._outlived.check_write(name := "the database of a session that has not joined")
             self._outlived.note_open_write(name)
@@ -189,9 +137,7 @@ class SessionWatch:
         has_lost_work = had_pending_changes or self._has_lost_write or self._has_failed_statement
         if self.is_explicit or has_lost_work:
             self.span.abandon()
-        if has_lost_work and (self.earlier_writes or JOINED in getattr(self._session(), "info", ())):
-            for block in self._blocks:
-                block.final_checks[check_last_call] = functools.partial(check_last_call, block, len(block.effects[-1]))
+        self.has_lost_work |= has_lost_work
 
     def note_exception(self) -> None:
         self.is_failing |= sys.exception() is not None and id(sys.exception()) != self._exception
@@ -201,12 +147,8 @@ class SessionWatch:
             self.span.abandon()
         if self.is_failing or not (had_pending_changes or self._has_lost_write):
             return
-        if self._is_late:
-            warn_once(LATE)
         for block in self._blocks:
             block.suspect(CLOSED)
-            if self._has_lost_write and not block.is_open and not block.has_failed:
-                warn_once(CLOSED)
 
 
 def find_watch(transaction: SessionTransaction | None) -> SessionWatch | None:
@@ -232,12 +174,9 @@ def note_change(session: Session, *instance: object) -> None:
     elif transaction is not None:
         watch = vars(transaction)[WATCH] = SessionWatch(scope, session, transaction)
         watch.span = Span([], "")  # its rollback may be that of a whole branch
-    if watch is not None and watch.change is None:
-        watch.change = Effect("change", "")
-        record_effect(scope, watch.change)
 
 
-listen_to_changes(note_change, watch_detached, forget_detached)
+listen_to_changes(note_change)
 
 
 @event.listens_for(Session, "before_flush")
@@ -257,7 +196,6 @@ def watch_connection(session: Session, transaction: SessionTransaction, connecti
 
 @event.listens_for(Session, "after_rollback")
 def note_session_rollback(session: Session) -> None:
-    report_rollback(session.get_nested_transaction() or session)
     if watch := find_watch(session.get_nested_transaction() or session.get_transaction()):
         watch.note_rollback(has_pending_changes(session))
 
@@ -271,10 +209,6 @@ def note_savepoint_commit(session: Session) -> None:
 @event.listens_for(Session, "after_transaction_end")
 def end_session_watch(session: Session, transaction: SessionTransaction) -> None:
     """Closing a savepoint, or ending the transaction around it, rolls it back without `after_rollback`."""
-    if transaction.parent is None:
-        rollback_warnings.pop(session, None)
-    if transaction.nested and (outer := find_watch(session.get_transaction())):
-        outer.change = None
     if watch := find_watch(transaction):
         if transaction.nested and not watch.is_committing:
             watch.span.abandon()
@@ -283,7 +217,6 @@ def end_session_watch(session: Session, transaction: SessionTransaction) -> None
 
 def close_session(close: Callable[[Session], None], session: Session) -> None:
     """No event precedes the loss of the pending changes."""
-    report_rollback(session)
     if (watch := find_watch(session.get_transaction())) is None or not watch.is_open:
         return close(session)
     watch.note_exception()
@@ -312,14 +245,14 @@ def watch_async_sessions() -> None:
 
 @event.listens_for(Engine, "after_cursor_execute")
 def record_write(connection: Connection, cursor: Any, sql: str, parameters: object, context: Any, many: bool) -> None:
+    is_ordinary = (scope := current.get()) is None or scope.is_ordinary
+    if is_ordinary and sql[:6] == "SELECT":
+        return
     scope, driver = find_scope(), connection.connection.driver_connection
     is_write = has_written(cursor, sql) or (context is not None and context.is_crud and cursor.rowcount != 0)
-    check_other_connection(driver, connection.dialect.name, connection.engine.url.database, sql, is_write)
-    if scope is not None:
-        rows, is_plain = -1 if many else cursor.rowcount, functools.partial(has_only_given_values, context)
-        follow_statement(
-            connection, driver, lambda: describe_engine(connection.engine), sql, parameters, is_write, rows, is_plain
-        )
+    if not is_ordinary:
+        name, rows = functools.partial(describe_engine, connection.engine), -1 if many else cursor.rowcount
+        follow_statement(Statement(connection, driver, name, sql, parameters, rows, is_write, context))
     if not is_write:
         is_empty_write = cursor.rowcount == 0 and read_start(sql, 6) in ("update", "delete")
         if is_empty_write and connection.dialect.name in ("mysql", "mariadb") and (markers := find_markers(driver)):
@@ -335,22 +268,6 @@ def record_write(connection: Connection, cursor: Any, sql: str, parameters: obje
         record_writer(connection.get_transaction())
 
 
-@event.listens_for(Engine, "before_cursor_execute")
-def check_continuation(connection: Connection, *details: object) -> None:
-    """psycopg2's set_client_encoding() rolls back, for example, and its next statement begins another transaction."""
-    if connection.dialect.name == "postgresql" and writers.get() and not connection.invalidated:
-        driver, transaction = connection.connection.driver_connection, connection.get_transaction()
-        is_idle = getattr(getattr(driver, "info", None), "transaction_status", None) == 0  # libpq's PQTRANS_IDLE
-        if is_idle and transaction is not None and any(writer() is transaction for writer, _ in writers.get()):
-            get_outside_transaction(driver).losses.add(ENDED_BY_DRIVER)
-
-
-@event.listens_for(Engine, "begin")
-def forget_increments(connection: Connection) -> None:
-    if transactions:
-        forget_transaction(connection.connection.driver_connection)
-
-
 def check_results(connection: Connection, cursor: Any) -> None:
     if enlisted and not connection.closed and not connection.invalidated:
         finish_results(connection.connection.driver_connection, connection.dialect.name, cursor)
@@ -361,14 +278,10 @@ listen_to_closing(check_results)
 
 @event.listens_for(Engine, "handle_error")
 def record_failure(context: ExceptionContext) -> None:
-    driver = None
-    if (connection := context.connection) is not None and not connection.closed and not connection.invalidated:
-        driver, engine = connection.connection.driver_connection, connection.engine
-        check_other_connection(driver, engine.dialect.name, engine.url.database, context.statement, None)
-        if context.statement is None and context.execution_context is None:  # no rollback follows a failed commit
-            report_rollback(connection.get_transaction())
-    if connection is not None:
-        follow_failure(connection, driver, context.statement, context.parameters)
+    if (connection := context.connection) is not None:
+        driver = None if connection.closed or connection.invalidated else connection.connection.driver_connection
+        name = functools.partial(describe_engine, connection.engine)
+        follow_statement(Statement(connection, driver, name, context.statement or "", context.parameters, -1, None))
 
 
 def run_rollback_hooks(connection: Connection, transaction: object) -> None:
@@ -378,7 +291,6 @@ def run_rollback_hooks(connection: Connection, transaction: object) -> None:
 
 @event.listens_for(Engine, "rollback")
 def note_rollback(connection: Connection) -> None:
-    report_rollback(connection.get_transaction())
     try:
         run_rollback_hooks(connection, connection.get_transaction())
     finally:
@@ -387,7 +299,6 @@ def note_rollback(connection: Connection) -> None:
 
 @event.listens_for(Engine, "rollback_savepoint")
 def note_savepoint_rollback(connection: Connection, *details: object) -> None:
-    report_rollback(connection.get_nested_transaction())
     run_rollback_hooks(connection, connection.get_nested_transaction())
 
 

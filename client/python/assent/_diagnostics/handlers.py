@@ -1,0 +1,156 @@
+"""Refuses the writes around a guarded block or a joined request, from the outermost middleware on."""
+
+import collections
+import contextlib
+import functools
+import sys
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, cast
+
+from .._base.inspection import LEVELS
+from .._base.methods import replace_if_imported
+from .._base.scope import REMEDY, HandlerScope, Scope, current, enter_scope, is_incidental, warn_once
+from .._databases.local import Statement
+
+PATHS_MAX = 10_000
+AROUND_BLOCK = (
+    "a handler, or its middleware, dependency or background task, writes to {} before or after its guarded block, so "
+    f"that write survives a refusal, and repeated and empty calls make it too: write in the block, {REMEDY}"
+)
+AROUND_REQUEST = (
+    "a write to {} before or after a joined request, as in an outer middleware or request_finished, is not part of "
+    f"its transaction: make it within JoinMiddleware, {REMEDY}"
+)
+
+# Those whose guard has the setting.  Only its first block shows which guard a handler uses.
+refusing_paths = collections.OrderedDict[object, None]()
+
+
+class WatchedCall(HandlerScope):
+    """A call with a write before its block always fails.  That write is prevented once the path is known."""
+
+    def __init__(self, path: object) -> None:
+        super().__init__(current.get())
+        self.is_strict, self._path = path in refusing_paths, path
+        self.early_write = ""
+
+    def note_block(self, refuses_all: bool) -> None:
+        self.is_strict = refuses_all
+        refusing_paths.pop(self._path, None)
+        if refuses_all:
+            refusing_paths[self._path] = None
+            if len(refusing_paths) > PATHS_MAX:
+                refusing_paths.popitem(last=False)
+            if self.early_write:
+                self.check_write(self.early_write)
+
+    def is_watching(self) -> bool:
+        return self.is_open and self.is_strict
+
+    def check_write(self, name: str) -> None:
+        if self.is_strict:
+            warn_once(AROUND_BLOCK.format(name))  # nothing may read the exception of a task
+            raise self.fail(AROUND_BLOCK.format(name))
+
+
+class Surroundings(Scope):
+    """Of what runs for a joined request before or after its transaction."""
+
+    is_strict = True
+
+    def is_watching(self) -> bool:
+        return self.is_open
+
+    def check_write(self, name: str) -> None:
+        warn_once(AROUND_REQUEST.format(name))
+        raise self.fail(AROUND_REQUEST.format(name))
+
+
+def note_handler_write(statement: Statement, scope: Scope) -> None:
+    if statement.is_write and isinstance(scope, WatchedCall) and not is_incidental():
+        scope.early_write = statement.name_connection()
+
+
+@contextlib.contextmanager
+def watch_request(path: object, is_call: bool, is_joined: bool) -> Iterator[None]:
+    """`is_joined`: by a middleware that has the setting."""
+    outer = current.get()
+    is_watched = isinstance(outer, WatchedCall | Surroundings) and outer.is_open
+    if is_watched or not (is_call or is_joined) or (outer is not None and (outer.block or outer.is_deliberate)):
+        yield
+        return
+    with contextlib.closing(Surroundings() if is_joined else WatchedCall(path)) as scope, enter_scope(scope):
+        yield
+
+
+def watch_environment(environ: Mapping[str, Any], is_joined: bool = False) -> contextlib.AbstractContextManager[None]:
+    is_call = "HTTP_ASSENT_OP" in environ and "HTTP_ASSENT_TRANSACTION" not in environ
+    return watch_request(environ.get("PATH_INFO"), is_call, is_joined)
+
+
+def is_joined_in_django(request: Any) -> bool:
+    setting = getattr(sys.modules["django.conf"].settings, "ASSENT_STRICT", False)
+    return "HTTP_ASSENT_TRANSACTION" in request.META and setting in LEVELS
+
+
+def watch_close(request: Any, response: Any) -> Any:
+    """It sends the signal request_finished."""
+    if is_joined_in_django(request):
+        response.close = cast(Any, watch_request(None, False, True))(response.close)
+    return response
+
+
+def get_response(original: Callable[..., Any], handler: Any, request: Any) -> Any:
+    with watch_environment(request.META, is_joined_in_django(request)):
+        return watch_close(request, original(handler, request))
+
+
+async def get_response_async(original: Callable[..., Any], handler: Any, request: Any) -> Any:
+    with watch_environment(request.META, is_joined_in_django(request)):
+        return watch_close(request, await original(handler, request))
+
+
+def serve_wsgi(original: Callable[..., Any], app: Any, environ: Any, start_response: Any) -> Any:
+    with watch_environment(environ):
+        return original(app, environ, start_response)
+
+
+async def serve_asgi(original: Callable[..., Any], app: Any, scope: Any, receive: Any, send: Any) -> None:
+    async def send_watched(message: Any) -> None:
+        """After the response, a refusal would lose the write, and the call would still count as done."""
+        await send(message)
+        if (
+            isinstance(watched, WatchedCall)
+            and message["type"] == "http.response.body"
+            and not message.get("more_body")
+        ):
+            watched.is_strict = False
+
+    names = {name for name, _ in scope["headers"]} if scope["type"] == "http" else set()
+    options = (
+        one.kwargs
+        for one in getattr(app, "user_middleware", ())
+        if getattr(one.cls, "__name__", "") == "JoinMiddleware"
+    )
+    is_joined = b"assent-transaction" in names and any(one.get("strict") in LEVELS for one in options)
+    with watch_request(scope.get("path"), b"assent-op" in names and b"assent-transaction" not in names, is_joined):
+        watched = current.get()
+        await original(app, scope, receive, send_watched)
+
+
+@functools.cache
+def watch_starlette() -> None:
+    sys.modules["assent._integrations.asgi"].replace_call(sys.modules["starlette.applications"].Starlette, serve_asgi)
+
+
+def watch_frameworks() -> None:
+    """Those whose adapters the application has imported."""
+    if "assent.django" in sys.modules:  # its signal request_started precedes get_response(), which tests call directly
+        replace_if_imported("django.core.handlers.wsgi", "WSGIHandler", "__call__", serve_wsgi)
+        replace_if_imported("django.core.handlers.asgi", "ASGIHandler", "handle", serve_asgi)
+        replace_if_imported("django.core.handlers.base", "BaseHandler", "get_response", get_response)
+        replace_if_imported("django.core.handlers.base", "BaseHandler", "get_response_async", get_response_async)
+    if "assent.flask" in sys.modules:
+        replace_if_imported("flask", "Flask", "__call__", serve_wsgi)
+    if hasattr(sys.modules.get("assent._integrations.asgi"), "replace_call"):
+        watch_starlette()

@@ -1,0 +1,92 @@
+"""The database of a step that is declared with Django, and what its callbacks inherit."""
+
+import contextlib
+import datetime
+import os
+from collections.abc import AsyncIterator, Iterator, Mapping
+from typing import Any
+
+from django.conf import settings
+from django.db import connections
+from django.utils import timezone, translation
+
+from ..._base.blocking import run
+from ..._databases.database import Database
+from ..._databases.drivers import wrap_connection
+from ..._steps import values
+from ..._steps.databases import StepDatabase
+from .hooks import REPLACED, blocks, commit_held_blocks
+from .local import TENANT, find_wrapper, has_tenants, is_in_test
+
+LOCAL_TIME, LANGUAGE = "localTime", "language"  # in a step's payload
+
+
+class DjangoAlias(StepDatabase):
+    """Its source is the name of an alias, or a function that returns one."""
+
+    passes_handle = False
+
+    def check(self, name: str, is_async: bool) -> None:
+        if is_async:
+            raise TypeError(f"{name} must be synchronous, as Django's transactions are: call it with sync_to_async()")
+
+    def store_locale(self) -> dict[str, str | None]:
+        members = {}
+        with contextlib.suppress(TypeError, LookupError):  # TIME_ZONE is None, or unknown
+            members[LOCAL_TIME] = values.dump(datetime.datetime.now(timezone.get_current_timezone()))
+        if (language := translation.get_language()) != settings.LANGUAGE_CODE:
+            members[LANGUAGE] = language
+        return members
+
+    @contextlib.contextmanager
+    def restore_locale(self, payload: Mapping[str, Any]) -> Iterator[None]:
+        with contextlib.ExitStack() as stack:
+            if LOCAL_TIME in payload:
+                stack.enter_context(timezone.override(values.load(payload[LOCAL_TIME], datetime.datetime).tzinfo))
+            if (language := payload.get(LANGUAGE, settings.LANGUAGE_CODE)) != translation.get_language():
+                stack.enter_context(translation.override(language))
+            yield
+
+    def list_suspended(self, handle: Any) -> list[Database]:
+        wrapper, suspended = connections[handle], []
+        while (wrapper := getattr(wrapper, REPLACED, None)) is not None:
+            if wrapper.connection is not None:
+                suspended.append(wrap_connection(wrapper.connection))
+        return suspended
+
+    def read_name(self, handle: Any) -> str | None:
+        name = os.path.basename(connections[handle].settings_dict["NAME"] or "")
+        return f"{name} ({handle})" if callable(self.source) else name
+
+    @contextlib.asynccontextmanager
+    async def open_handle(self, payload: Mapping[str, Any]) -> AsyncIterator[Any]:
+        alias = self.source() if callable(self.source) else self.source
+        with suspend_transactions(alias), enter_tenant(alias, payload):
+            yield alias
+
+
+@contextlib.contextmanager
+def suspend_transactions(alias: str) -> Iterator[None]:
+    """Give `alias` a new connection if it has a transaction, and every alias that is part of a block."""
+    own = find_wrapper(alias)
+    run(commit_held_blocks(own))  # a new connection would wait for their locks
+    is_busy = own.connection is not None and (own.in_atomic_block or not own.autocommit)
+    with contextlib.ExitStack() as stack:
+        for wrapper in connections.all(initialized_only=True):
+            if ((wrapper is own and is_busy) or wrapper in blocks) and not is_in_test(wrapper):
+                stack.callback(connections.__setitem__, wrapper.alias, wrapper)
+                copy = connections[wrapper.alias] = stack.enter_context(contextlib.closing(wrapper.copy()))
+                setattr(copy, REPLACED, wrapper)
+                if has_tenants(wrapper):
+                    copy.set_tenant(wrapper.tenant, wrapper.include_public_schema)
+        yield
+
+
+@contextlib.contextmanager
+def enter_tenant(alias: str, payload: Mapping[str, Any]) -> Iterator[None]:
+    """Give a callback the tenant of its step."""
+    with contextlib.ExitStack() as stack:
+        if TENANT in payload and has_tenants(wrapper := connections[alias]):
+            stack.callback(wrapper.set_tenant, wrapper.tenant, wrapper.include_public_schema)
+            wrapper.set_schema(payload[TENANT])
+        yield
