@@ -119,7 +119,14 @@ async def check_table(database: Database, table: str) -> bool:
     return True
 
 
+async def lock_sqlite(database: Database, table: str) -> None:
+    """Call it before a first read.  Django's BEGIN takes no lock, and SQLite does not wait for one after a read."""
+    if not database.KINDS:
+        await database.execute(f"update {table} set state = state where 0")
+
+
 async def read_identity(database: Database, table: str) -> str | None:
+    await lock_sqlite(database, table)
     sql = f"select token from {table} where xid = ? and branch = ?{database.NO_SNAPSHOT}"
     row = await database.execute(sql, *IDENTITY_KEY)
     return None if row is None else str(row[0])
@@ -158,6 +165,7 @@ class Rows:
 
     async def mark_unfinished(self) -> None:
         """Record that the branch's last work may be incomplete."""
+        await lock_sqlite(self._database, self._table)
         row = await self._lock_branch()
         if row is not None and row.state in (TRIED, CONFIRMED, CANCELLED, TOMBSTONE):
             key, token = (self._call.xid, CLAIMED) if self._is_shared else (self._key, row.token)

@@ -361,9 +361,10 @@ class Steps:
                 has_table = not is_missing_table(error)
                 if not may_create or (has_table and not isinstance(error, MissingIdentity)):
                     raise
-            async with run_alone(handle) as database:
-                if not has_table:
+            if not has_table:
+                async with run_alone(handle) as database:  # it only reads if another call has created the table
                     await database.create_guard_table(self._table)
+            async with run_alone(handle) as database:
                 await create_identity(database, self._table)
 
     async def _flag_failed_hook(self, handle: object, call: Call) -> None:
