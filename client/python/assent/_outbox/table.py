@@ -94,6 +94,8 @@ def protect_text(value: object) -> tuple[str, object]:
     """Return a placeholder and its value.  MySQL replaces the characters that a connection's set lacks with '?'."""
     if isinstance(value, str) and not value.isascii():
         return "convert(from_base64(?) using utf8mb4)", base64.b64encode(value.encode()).decode()
+    if isinstance(value, bytes):  # aiomysql cannot escape them with a recent PyMySQL
+        return "from_base64(?)", base64.b64encode(value).decode()
     return "?", value
 
 
