@@ -21,7 +21,6 @@ from django.utils.module_loading import import_string
 
 from .._base.methods import replace_method, replace_once
 from .._base.scope import REMEDY
-from .._databases.local import enlisted
 from .._databases.savepoints import has_changes
 from .._integrations.django.hooks import blocks
 from .inspection import Inspection, find_inspection
@@ -135,15 +134,14 @@ def watch_caches() -> None:
                         replace_once(kind, name, write_cache)
 
 
-def find_step_trace(alias: str | None) -> Trace | None:
-    trace = find_trace(connections[alias].connection) if enlisted and alias in connections else None
-    return trace if trace is not None and trace.replaced is not None else None
+def find_alias_trace(alias: str | None) -> Trace | None:
+    return find_trace(connections[alias].connection) if alias in connections else None
 
 
 def note_save(
     instance: Any = None, using: str | None = None, created: bool = False, update_fields: Any = None, **_: object
 ) -> None:
-    if not isinstance(instance, Model) or (trace := find_step_trace(using)) is None or trace.replaced is None:
+    if not isinstance(instance, Model) or (trace := find_alias_trace(using)) is None or trace.replaced is None:
         return
     meta, overwrites = instance._meta, trace.local.overwrites
     fields = [one for one in meta.concrete_fields if not update_fields or {one.name, one.attname} & {*update_fields}]
@@ -161,7 +159,7 @@ def note_save(
 
 def note_deletion(delete: Any, instance: Any, /, *args: Any, **options: Any) -> Any:
     """A receiver of the signal would make each query's delete() load its objects."""
-    if (trace := find_step_trace(instance._state.db)) and trace.replaced:
+    if (trace := find_alias_trace(instance._state.db)) and trace.replaced:
         trace.replaced.note_object((instance._meta.db_table, repr(instance.pk)), vars(instance), None)
     return delete(instance, *args, **options)
 

@@ -11,7 +11,6 @@ from typing import Any
 from .._base.methods import replace_once
 from .._outbox.outbox import AsyncOutbox, BaseOutbox, Outbox
 from .inspection import find_inspection, report_doubt
-from .traces import find_trace
 
 ENCODED_TWICE = (
     "send() has encoded a str that holds JSON as a JSON string: to send the text as it is, pass "
@@ -35,8 +34,6 @@ def note_message(outbox: BaseOutbox, sender: Any, message: Any, payload: object,
     session = getattr(sender, "_session", None)
     if has_key and outbox._unlocked == "fail" and session is not None:
         importlib.import_module(".outbox_unlocked", __package__).watch_updates(session, sender._connection)
-    if trace := find_trace(sender.database.connection):
-        trace.has_drawn_position = sender.database.HAS_SETTINGS
     if (inspection := find_inspection()) is None or not inspection.is_pedantic:
         return
     if isinstance(message.value, str) and isinstance(payload, str) and payload.lstrip()[:1] in ("{", "["):

@@ -55,23 +55,16 @@ class Assignments:
             del self._unwritten[name]
 
 
-def get_assignments(session: Session) -> Assignments:
-    if ASSIGNMENTS not in session.info:
-        session.info[ASSIGNMENTS] = Assignments()
-    assignments: Assignments = session.info[ASSIGNMENTS]
-    return assignments
-
-
 def check_flush(flush: Callable[..., None], session: Session, /, *args: Any, **options: Any) -> None:
     """A listener could not be added by a send that is itself in `before_flush`."""
     if session.identity_map.check_modified():
-        get_assignments(session).check(session)
+        session.info.setdefault(ASSIGNMENTS, Assignments()).check(session)
     flush(session, *args, **options)
 
 
 def watch_updates(session: Session, connection: Connection) -> None:
     """The transaction sends a message with a key."""
-    assignments = get_assignments(session)
+    assignments = session.info.setdefault(ASSIGNMENTS, Assignments())
     assignments.locking_reads = connection.info.setdefault(LOCKING_READS, set())
     assignments.check(session)
 

@@ -115,14 +115,16 @@ class ReplacedValues:
                     records[self._name_cell(cell)] = self._sign_difference(cell, difference)
         return records
 
-    def check_callback(self, step: str, records: Mapping[str, str]) -> None:
+    def check_callback(self, step: str, records: Mapping[str, str], is_compensation: bool) -> None:
         """Call it after any callback of the step that has left `records`."""
         for cell, old, new in self._list_changes() if records else ():
             moved, difference = records.get(self._name_cell(cell), COUNT), find_difference(old, new)
             if difference and moved != COUNT and moved == self._sign_difference(cell, difference):
                 self._report(REPEATED.format(step, cell[0], cell[2]))
+        if is_compensation:
+            self._check_compensation(step, records)
 
-    def check_compensation(self, step: str, records: Mapping[str, str]) -> None:
+    def _check_compensation(self, step: str, records: Mapping[str, str]) -> None:
         omitted, has_reversed = dict(records), False
         for cell, (found, restored) in self._changes.items():
             if format_value(found) is not None and format_value(found) == format_value(restored):

@@ -24,7 +24,6 @@ DETACHED = (
     "a block has changed a {} that belongs to no session, so nothing writes that change: load it with the session that "
     "commits, or change it for display in assent.outside()"
 )
-NAMES = "attribute_names"
 DROPPED = "{} has dropped the change of an object, but its block commits: flush first, or expire() that object"
 UNFLUSHED = (
     "a savepoint has rolled back, but an object of another session was changed inside it, and may still be written: "
@@ -139,7 +138,7 @@ def has_changed_relative(session: Session, instance: Any, method: str) -> bool:
 def reload(original: Callable[..., None], session: Session, /, *args: Any, **options: Any) -> None:
     """The event `expire` follows the loss of the changes.  `expire()` of one object is the way to discard them."""
     if find_inspection() and name_calling_module() != Session.__module__:  # its own close() calls expunge_all()
-        names = args[1] if len(args) > 1 else options.get(NAMES)
+        names = args[1] if len(args) > 1 else options.get("attribute_names")
         chosen = args[:1] or ([options["instance"]] if "instance" in options else session.dirty)
         if any(is_changed(session, one, names) for one in chosen) or (
             not names and any(has_changed_relative(session, one, original.__name__) for one in chosen)

@@ -3,7 +3,6 @@
 import contextlib
 import contextvars
 import dis
-import functools
 import inspect
 import sys
 import threading
@@ -118,7 +117,6 @@ def list_session_listeners(database: Any) -> list[object]:
     return [one for one in listeners if not str(getattr(one, "__module__", "")).startswith("assent.")]
 
 
-@functools.cache
 def list_reassigned(function: Function) -> set[str]:
     """The parameters to which its code assigns another value."""
     code = getattr(function.inner, "__code__", None)
@@ -139,19 +137,12 @@ def list_reassignments(declaration: Declaration) -> Iterator[str]:
             )
 
 
-@functools.cache
-def list_context_readers(declaration: Declaration) -> list[tuple[str, ContextUse]]:
-    """The listeners of a callback's session may choose its tenant."""
-    readers = [(callback.name, callback.inner) for callback in declaration.callbacks.values()]
-    readers += [
-        ("a listener of a callback's session", one) for one in list_session_listeners(declaration.database.source)
-    ]
-    return [(name, found) for name, function in readers for found in find_context(function)]
-
-
 def list_lost_context(declaration: Declaration, listed: Container[str]) -> Iterator[str]:
     """A callback runs without its caller's context, except for the variables that are `listed`."""
-    for reader, use in list_context_readers(declaration):
+    readers = [(callback.name, callback.inner) for callback in declaration.callbacks.values()]
+    listeners = list_session_listeners(declaration.database.source)  # which may choose the tenant
+    readers += [("a listener of a callback's session", one) for one in listeners]
+    for reader, use in ((name, found) for name, function in readers for found in find_context(function)):
         variable = use.variable
         if use.module:  # other values, such as a trace or a language, are harmless
             if any(map(is_request, use.list_values())) and (is_thread_local(variable) or variable.name not in listed):

@@ -66,10 +66,8 @@ class WrittenRows:
         writes = [(table, verb, rows) for (table, verb), counts in self.counts.items() for rows in counts]
         is_complete = {table for table, _, _ in writes} == self.tables.keys()
         if is_complete and sum(rows if rows > 0 else FIELDS for _, _, rows in writes) < FIELDS:
-            fields = [
-                0,
-                *(hash_name(table) << 1 | (verb != "insert") for table, verb, rows in writes for _ in range(rows)),
-            ]
+            fields = [hash_name(table) << 1 | (verb != "insert") for table, verb, rows in writes for _ in range(rows)]
+            fields.append(0)
         return IS_RECORDED + sum(field << FIELD_BITS * index for index, field in enumerate(sorted(fields)))
 
     def _compare_rows(self, fields: list[int]) -> Iterator[str]:
@@ -91,10 +89,8 @@ class WrittenRows:
         if token & (IS_RECORDED | HAS_MASK) != IS_RECORDED:
             return
         fields = [token >> FIELD_BITS * index & FIELD_MAX for index in range(FIELDS)]
-        of_step, checksums = (
-            {field >> 1: bool(field & 1) for field in fields if field},
-            set(map(hash_name, self.tables)),
-        )
+        of_step = {field >> 1: bool(field & 1) for field in fields if field}
+        checksums = set(map(hash_name, self.tables))
         if not fields[0]:
             yield from self._compare_rows(fields)
         is_disjoint = checksums.isdisjoint(of_step)

@@ -34,7 +34,7 @@ def loses_rules(zone: datetime.tzinfo | None) -> bool:
 
 def find_changed_field(stored: Any, restored: Any, name: str = "") -> str:
     """Both are JSON.  Another release may have added fields or changed their types, which is no change."""
-    pairs: collections.abc.Iterable[tuple[Any, Any, str]] = ()
+    pairs: Iterable[tuple[Any, Any, str]] = ()
     if isinstance(stored, dict) and isinstance(restored, dict):
         pairs = ((stored[key], restored[key], key) for key in stored.keys() & restored.keys() - {UNSET})
     elif isinstance(stored, list) and isinstance(restored, list):
@@ -42,15 +42,6 @@ def find_changed_field(stored: Any, restored: Any, name: str = "") -> str:
     elif type(stored) is type(restored) and stored != restored:
         return name
     return next(filter(None, (find_changed_field(*pair) for pair in pairs)), "")
-
-
-def is_reordered(stored: Any, restored: Any) -> bool:
-    """Both are JSON."""
-    if isinstance(stored, dict) and isinstance(restored, dict):
-        return any(is_reordered(stored[key], restored[key]) for key in stored.keys() & restored.keys())
-    if isinstance(stored, list) and isinstance(restored, list) and stored != restored:
-        return sorted(map(repr, stored)) == sorted(map(repr, restored)) or any(map(is_reordered, stored, restored))
-    return False
 
 
 def count_keys(data: Any) -> int:
@@ -123,10 +114,8 @@ def list_changes(stored: Any, loaded: Any) -> Iterator[str]:
     """A validator or __post_init__ runs again for a callback, and may use what has changed since the step."""
     yield from list_renamed(stored, loaded)
     with contextlib.suppress(Mismatch):
-        if any(isinstance(part, set | frozenset) for _, part in walk_parts(loaded)):
-            if is_reordered(stored, dump(loaded)):  # each process hashes strings differently
-                yield "a callback gets a set in another order than its step had: pass a list"
-        elif field := find_changed_field(stored, dump(loaded)):
+        has_set = any(isinstance(part, set | frozenset) for _, part in walk_parts(loaded))  # whose order is by chance
+        if not has_set and (field := find_changed_field(stored, dump(loaded))):
             yield (
                 f"a {type(loaded).__name__} has computed its field {field} anew, so a callback gets another value than "
                 "its step had: compute it before creating the object"

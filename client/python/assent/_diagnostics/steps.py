@@ -74,14 +74,14 @@ async def begin_work(work: Work) -> None:
     trace.is_undoing, trace.rows = block.call.op == "cancel", WrittenRows(trace, work.declaration.name)
     key = work.steps._settings[1][0] if work.steps._settings else b""  # without settings, a test sends nothing
     trace.replaced = ReplacedValues(functools.partial(derive_key, key, block.call.branch), inspection.doubt)
-    if not local.has_framework:
-        watch_driver(trace)
-    if execution is None:
-        await check_callback(work, inspection)
-    else:
+    if execution is not None:
         await begin_step(execution, trace)
+    elif inspection.is_pedantic:
+        await check_callback(work, inspection)
+    if not local.has_framework:
+        watch_driver(trace)  # after the queries of the catalog, which could seem to write
     trace.watch_updates()
-    block.scope.server_checks[trace] = functools.partial(check_rows, work, trace)
+    block.scope.server_checks[trace] = functools.partial(check_rows, trace)
 
 
 def watch_driver(trace: Trace) -> None:
@@ -99,7 +99,7 @@ def watch_driver(trace: Trace) -> None:
 
 
 async def begin_step(execution: Execution, trace: Trace) -> None:
-    declaration, local, inspection = execution.declaration, trace.local, trace.inspection
+    local, inspection = trace.local, trace.inspection
     scope, views = inspection.block, Views()
     assert scope.tx is not None and scope.tables is not None and scope.outer is not None
     if inspection.refuses_all or scope.tables.policy == "refuse":
@@ -110,13 +110,10 @@ async def begin_step(execution: Execution, trace: Trace) -> None:
         local.overwrites = Overwrites(views or await list_views(local))
         local.overwrites.loaded_earlier = scope.tx._scope.loaded or {}
     if inspection.is_pedantic:
-        for finding in *list_reassignments(declaration), *list_lost_context(declaration, execution.steps._context):
-            inspection.doubt(finding)
-        for name, value in execution.arguments.items():
-            check_value(inspection, value, execution.payload["arguments"][name], declaration.list_types(name))
+        check_call(execution, inspection)
         check_search_path(local, inspection)
     if inspection.refuses_all:
-        watch_arguments(declaration, execution.arguments, inspection)
+        watch_arguments(execution.declaration, execution.arguments, inspection)
 
 
 def open_enclosing_checks(scope: Block) -> TableChecks | None:
@@ -132,26 +129,30 @@ def check_value(inspection: Inspection, given: object, stored: object, kinds: It
         inspection.doubt(finding)
 
 
+def check_call(execution: Execution, inspection: Inspection) -> None:
+    """For values that its callbacks do not get."""
+    declaration, context, payload = execution.declaration, execution.steps._context, execution.payload
+    for finding in *list_reassignments(declaration), *list_lost_context(declaration, context):
+        inspection.doubt(finding)
+    for name, value in execution.arguments.items():
+        check_value(inspection, value, payload["arguments"][name], declaration.list_types(name))
+    for name, stored in payload["context"].items():
+        check_value(inspection, context[name].get(), stored, [Any])
+
+
 def check_search_path(local: Local, inspection: Inspection) -> None:
     """Of a new connection that Django has opened for a step."""
     wrapper = local.owner
-    caller = getattr(wrapper, "_assent_replaced", None)
-    if (
-        caller is not None
-        and caller.connection
-        and wrapper.vendor == "postgresql"
-        and not hasattr(wrapper, "set_tenant")
-    ):
+    caller = getattr(getattr(wrapper, "_assent_replaced", None), "connection", None)
+    if caller and wrapper.vendor == "postgresql" and not hasattr(wrapper, "set_tenant"):
         with contextlib.suppress(wrapper.Database.Error):  # the caller's transaction has failed
-            if query(caller.connection, "show search_path") != query(wrapper.connection, "show search_path"):
+            if query(caller, "show search_path") != query(wrapper.connection, "show search_path"):
                 inspection.doubt(OTHER_PATH)
 
 
 async def check_callback(work: Work, inspection: Inspection) -> None:
     """Before it runs."""
     declaration, payload, op = work.declaration, work.payload, cast(GuardedBlock, work.block).call.op
-    if not inspection.is_pedantic:
-        return
     if payload.get("confirms") is ("confirm" not in declaration.callbacks):
         inspection.doubt(OTHER_KIND.format(declaration.name))
     theirs = {name: payload[name] for name in ("schema", "translatedSchemas") if name in payload}
@@ -163,9 +164,9 @@ async def check_callback(work: Work, inspection: Inspection) -> None:
             inspection.doubt(finding)
 
 
-async def check_rows(work: Work, trace: Trace) -> None:
+async def check_rows(trace: Trace) -> None:
     """After the function, and before the guard's own writes."""
-    local = work.local
+    local = trace.local
     await trace.check_updates()
     if not local.has_framework and not (local.markers is not None and local.markers.sees_statements):
         trace.has_hidden_write |= local.database.count_changes() is None or await local.has_written()
@@ -265,18 +266,13 @@ def report_to_callers(trace: Trace) -> None:
 
 def compare_with_step(work: Work, trace: Trace, op: str) -> None:
     """After a callback whose step has committed."""
-    declaration, inspection, token = work.declaration, trace.inspection, cast(GuardedBlock, work.block).stored_token
-    replaced, records = None if trace.has_hidden_write else trace.replaced, (work.kept or {}).get(REPLACED, {})
+    name, token = work.declaration.name, cast(GuardedBlock, work.block).stored_token
     if op == "cancel":
-        compare_effects(
-            inspection, f"the step {declaration.name}", token & HAS_HOOKS, HAS_HOOKS * work.local.has_hooks()
-        )
-        for finding in trace.rows.compare(token, declaration.keeps_result):
-            inspection.doubt(finding)
-    if replaced is not None:
-        replaced.check_callback(declaration.name, records)
-        if op == "cancel":
-            replaced.check_compensation(declaration.name, records)
+        compare_effects(trace.inspection, f"the step {name}", token & HAS_HOOKS, HAS_HOOKS * work.local.has_hooks())
+        for finding in trace.rows.compare(token, work.declaration.keeps_result):
+            trace.inspection.doubt(finding)
+    if trace.replaced is not None and not trace.has_hidden_write:
+        trace.replaced.check_callback(name, (work.kept or {}).get(REPLACED, {}), is_compensation=op == "cancel")
 
 
 async def inspect_work(work: Work) -> None:

@@ -71,14 +71,9 @@ class UnlockedUpdates:
         self._has_locked = self._has_locked or text.startswith(("update", "delete")) or LOCK.search(text) is not None
         if text.startswith("select") and not self._has_locked:
             self._words.update(WORD.findall(text), ["*"] * ("*" in text.replace("(*)", "")))
-        elif (
-            self._words
-            and "update" in text
-            and (found := WRITE.match(text))
-            and found[1] in self._words - self._inserted
-        ):
+        elif (found := WRITE.match(text)) and "update" in text and found[1] in self._words - self._inserted:
             for column in () if self._has_objects(found[1]) else list_overwritten(sql, text, values):
                 if not self._words.isdisjoint((column, "*")) and not column.endswith("_id"):  # a foreign key
                     self.findings.add(OVERWRITTEN.format(found[1], column))
-        elif text.startswith("insert") and (found := WRITE.match(text)):
+        elif found and text.startswith("insert"):
             self._inserted.add(found[1])

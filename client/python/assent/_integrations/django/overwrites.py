@@ -3,16 +3,16 @@
 import copy
 import functools
 from collections.abc import Collection, Iterable, Sequence
-from typing import Any, cast
+from typing import Any
 
 from django.db import connections, router
 from django.db.models import Model, QuerySet
 from django.db.models.signals import pre_save
 
 from ..._base.methods import replace_method
-from ..._base.scope import current
+from ..._base.scope import Scope, current
 from ..._databases.local import enlisted, find_overwrites
-from ..._databases.overwrites import ROWS_MAX, RowKey, is_comparable
+from ..._databases.overwrites import ROWS_MAX, EarlyLoads, RowKey, is_comparable
 
 load_instance = vars(Model)["from_db"].__func__
 
@@ -25,6 +25,11 @@ def copy_values(model: Any, names: Sequence[str], values: Sequence[object]) -> t
     return (model._meta.db_table, repr(loaded.get(model._meta.pk.attname))), loaded
 
 
+def find_early_loads(scope: Scope) -> EarlyLoads | None:
+    """Those that precede a guarded block or a step, also in `outside()`."""
+    return scope.block.loaded if scope.loaded is None and scope.block is not None else scope.loaded
+
+
 @functools.wraps(load_instance)
 def from_db(model: Any, db: str | None, field_names: Sequence[str], values: Sequence[object], **options: Any) -> Any:
     scope = current.get()
@@ -33,31 +38,27 @@ def from_db(model: Any, db: str | None, field_names: Sequence[str], values: Sequ
             if local.overwrites is not None and len(local.overwrites.loaded) < ROWS_MAX:
                 key, loaded = copy_values(model, field_names, values)
                 local.overwrites.loaded[key] = loaded
-        elif scope.loaded is not None and len(scope.loaded) < ROWS_MAX:
+        elif (earlier := find_early_loads(scope)) is not None and len(earlier) < ROWS_MAX:
             key, loaded = copy_values(model, field_names, values)
-            scope.loaded[db, key] = loaded
+            earlier[db, key] = loaded
     return load_instance(model, db, field_names, values, **options)
 
 
 def check_save(
-    sender: Any,
-    instance: Any = None,
-    using: str | None = None,
-    update_fields: Collection[str] | None = None,
-    **_: object,
+    instance: Any = None, using: str | None = None, update_fields: Collection[str] | None = None, **_: object
 ) -> None:
     """An application may send the signal itself, with arguments of its own choice."""
-    if (scope := current.get()) is None or scope.is_ordinary or not isinstance(instance, Model):
+    if (scope := current.get()) is None or scope.is_ordinary or using is None or using not in connections:
         return
-    if using is None or using not in connections or not (isinstance(sender, type) and isinstance(instance, sender)):
+    if not isinstance(instance, Model):
         return
-    sender = cast(Any, sender)
-    meta, values = sender._meta, vars(instance)
+    model: Any = instance.__class__
+    meta, values = model._meta, vars(instance)
     if (primary_key := values.get(meta.pk.attname)) is None:
         return
     key = meta.db_table, repr(primary_key)
     if (overwrites := find_overwrites(connections[using].connection)) is None:
-        (scope.loaded or {}).pop((using, key), None)
+        (find_early_loads(scope) or {}).pop((using, key), None)
         return
     is_early = key not in overwrites.loaded  # then it precedes the block's locks
     loaded = overwrites.loaded_earlier.pop((using, key), {}) if is_early else overwrites.loaded[key]
@@ -71,7 +72,7 @@ def check_save(
     ]
 
     def read_row(wrapper: Any, locks: bool) -> Sequence[object] | None:
-        rows = sender._base_manager.using(wrapper.alias).filter(pk=primary_key).order_by()
+        rows = model._base_manager.using(wrapper.alias).filter(pk=primary_key).order_by()
         if locks or wrapper.vendor == "mysql":
             rows = rows.select_for_update(no_key=wrapper.features.has_select_for_no_key_update)
         return next(iter(rows.values_list(*names)), None)
@@ -86,7 +87,7 @@ def bulk_update(update: Any, rows: Any, objs: Iterable[Any], fields: Iterable[st
         objs, fields = tuple(objs), tuple(fields)
         alias = rows._db or router.db_for_write(rows.model, **rows._hints)
         for instance in objs:
-            check_save(rows.model, instance, alias, fields)
+            check_save(instance, alias, fields)
     return update(rows, objs, fields, *args, **options)
 
 
