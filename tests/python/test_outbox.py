@@ -21,6 +21,7 @@ from processes import until
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
 from stacks import Account, Django, Session, Stack, enter, resolve
+from test_steps import expect_finding
 
 import assent
 import assent.sqlalchemy
@@ -413,7 +414,7 @@ def test_a_message_follows_an_at_transaction(assent_client, outbox_client, bank,
     bank.check(101, 101)
 
 
-def test_a_message_follows_the_saga_of_a_guarded_call(assent_client, outbox_client, resources, receiver, caplog):
+def test_a_message_follows_the_saga_of_a_guarded_call(assent_client, outbox_client, resources, receiver):
     def respond(request):
         if request.target == "/refuse":
             return 409, b""
@@ -424,14 +425,14 @@ def test_a_message_follows_the_saga_of_a_guarded_call(assent_client, outbox_clie
         return 200, b""
 
     guard, outbox = assent.Guard(key=None), assent.Outbox(outbox_client, "postgresql")
-    with servers.serve(respond) as url, stacks.expect_report("logged", "gets only the second", caplog):
+    with servers.serve(respond) as url:
         for xid, last in ("a", f"{url}/refuse"), ("b", ""):
             assent_client.saga([assent.Step(url, url), assent.Step(last, "")], xid=xid, wait=100)
     until(lambda: len(receiver) == 5, "all arrive")
     assert [payload for payload in receiver if payload != "independent"] == ["compensate of a", "action of b"]
 
 
-def test_messages_arrive_as_they_were_sent(assent_client, resources, receiver, caplog):
+def test_messages_arrive_as_they_were_sent(assent_client, resources, receiver):
     for server in resources:
         receiver.requests.clear()
         outbox = assent.Outbox(assent_client, server.name)
@@ -446,7 +447,6 @@ def test_messages_arrive_as_they_were_sent(assent_client, resources, receiver, c
             (b'{"a":"assent-sealed:1:1:x"}', "application/json")]
         assert {request.headers["Assent-Key"] for request in receiver.requests} == {"%FF%00"}
         assert receiver.requests[3].headers["Assent-Tombstone"] == "true"
-    assert "content_type" in caplog.text
 
 
 def test_a_table_is_created_although_its_view_loses_a_race(assent_client, postgresql):
@@ -724,15 +724,16 @@ def test_two_engines_of_one_resource_keep_the_order_of_a_key(assent_client, bank
     assert receiver == [1, 2]
 
 
-@pytest.mark.parametrize("keys, report", [("aa", "logged"), ("ab", "")])
-def test_one_key_in_the_outboxes_of_two_databases_is_logged(assent_client, bank, receiver, caplog, keys, report):
+@pytest.mark.parametrize("strict, keys, finding", [(False, "aa", ""), ("pedantic", "aa", "in any order"), ("pedantic", "ab", "")])
+def test_one_key_in_the_outboxes_of_two_databases(assent_client, bank, receiver, caplog, strict, keys, finding):
     binds = {sqlalchemy.Table(one.name, sqlalchemy.MetaData()):
              (one.name, sqlalchemy.create_engine(one.url, poolclass=sqlalchemy.NullPool)) for one in bank.servers}
-    with stacks.expect_report(report, "in any order", caplog):
-        with assent.sqlalchemy.begin(assent_client.transaction(wait=90), binds) as session:
-            for server, key in zip(bank.servers, keys, strict=True):
-                assent.Outbox(assent_client, server.name).send(session, receiver.url, 1, key=key)
-    until(lambda: len(receiver) == 2, "both messages have arrived")
+    with expect_finding(caplog, finding):
+        with assent.sqlalchemy.begin(assent_client.transaction(wait=90, strict=strict), binds) as session:
+            xids = [assent.Outbox(assent_client, server.name).send(session, receiver.url, 1, key=key)
+                    for server, key in zip(bank.servers, keys, strict=True)]
+    assert [assent_client.state(xid, wait=100).status for xid in xids] == ["ROLLED_BACK" if finding else "COMMITTED"] * 2
+    assert len(receiver) == (0 if finding else 2)
 
 
 def test_a_session_without_a_default_database_is_refused(assent_client, bank, receiver):

@@ -1,4 +1,4 @@
-"""With strict="pedantic", work that would cause a warning leaves no row, unless it is accepted."""
+"""With strict="pedantic", doubtful work leaves no row, unless it is accepted."""
 import contextlib
 import http.client
 import secrets
@@ -14,11 +14,11 @@ import test_strict_all
 from django.db import connections
 from processes import until
 from sqlalchemy import orm
-from stacks import Account, expect_report, resolve
+from stacks import Account, resolve
 from test_frameworks import serve_wsgi
 from test_guard import make_request
 from test_propagation import for_services
-from test_steps import finish, for_kinds
+from test_steps import expect_finding, finish, for_kinds
 
 import assent
 from assent._base import handler as _handler
@@ -27,7 +27,7 @@ from assent._base.blocking import run
 caller, client, service = test_joined_requests.caller, test_joined_requests.client, test_joined_requests.service
 engine, settings, shop = test_compensations.engine, test_strict_all.settings, test_steps.shop
 step_client = test_steps.client
-MODES = [("all", False, "logged"), ("pedantic", False, "refused"), ("pedantic", True, ""), (True, True, "")]
+MODES = [(False, False, ""), ("all", False, ""), ("pedantic", False, "refused"), ("pedantic", True, ""), (True, True, "")]
 MISSING = "update account set balance = balance + 1 where id = 'missing'"
 MISSED = "no row of account"
 
@@ -46,7 +46,7 @@ def test_a_transaction(client, bank, caplog, mode):
     engine = stacks.Connection("psycopg", server).create_engine()
     for strict, accepts, report in MODES:
         before = server.balance(bank.account)
-        with engine.connect() as connection, expect_report(report, MISSED, caplog):
+        with engine.connect() as connection, expect_finding(caplog, report and MISSED):
             with client.transaction(mode, strict=strict, wait=90) as tx:
                 tx.join(server.name, connection)
                 write_and_miss(connection.exec_driver_sql, bank.account, accepts)
@@ -65,7 +65,7 @@ def test_a_joined_request(caller, service, settings, caplog):
     service.then = handle
     for settings.strict, accepts, report in MODES:
         before = service.server.balance(caller.account)
-        with expect_report(report, MISSED, caplog), caller.client.transaction(wait=90):
+        with expect_finding(caplog, report and MISSED), caller.client.transaction(wait=90):
             caller.http.post("/hook")
         assert service.server.balance(caller.account) == before + (report != "refused")
 
@@ -87,7 +87,7 @@ def test_the_declaration_covers_the_setting_all(caller, service, settings, caplo
     service.then = handle
     for settings.strict, accepts, report in ("all", False, "refused"), ("all", True, ""), (True, True, ""):
         before = service.server.balance(caller.account)
-        with expect_report(report, message, caplog), caller.client.transaction(wait=90):
+        with expect_finding(caplog, report and message), caller.client.transaction(wait=90):
             caller.http.post("/hook")
         assert service.server.balance(caller.account) == before + accepts
 
@@ -100,7 +100,7 @@ def test_the_locks_of_a_nested_transaction(client, bank, caplog, statements, rep
     read = f"select balance from account where id = '{bank.account}'"
     sql = {"read": read, "lock": f"{read} for update", "advisory": "select pg_advisory_xact_lock(7)", "write": bank.sql(1)}
     before = bank.servers[1].balance(bank.account)
-    with expect_report(report, "may rely on its locks", caplog), client.transaction(wait=90) as parent:
+    with expect_finding(caplog, report and "may rely on its locks"), client.transaction(wait=90) as parent:
         with client.transaction(parent=parent.xid, strict="pedantic") as tx:
             for server, connection in zip(bank.servers, bank.connections):
                 tx.join(server.name, connection)
@@ -121,7 +121,7 @@ def test_a_transaction_that_overwrites_a_later_change(client, bank, caplog, stac
             return balance + 1
 
     async def test(layer):
-        expected = expect_report("refused" * has_rival, "has changed since it was loaded", caplog)
+        expected = expect_finding(caplog, "has changed since it was loaded" * has_rival)
         if has_rival and stack.server == "mariadb" and stack.layer is stacks.Session:  # at REPEATABLE READ
             expected = pytest.raises(sqlalchemy.exc.OperationalError, match="Record has changed")
         with expected:
@@ -156,25 +156,25 @@ def test_a_guarded_block_and_its_repetition(engine, account, caplog, kind):
                     session, make_request("action", xid)):
                 write_and_miss(lambda sql: (misses or sql != MISSING) and session.execute(sqlalchemy.text(sql)), account, accepts)
 
-        with orm.Session(engine) as session:  # the block of a handler commits only with the response
+        with orm.Session(engine) as session:  # a handler's block is refused only with the response
             _handler.Handler(lambda _: (200, b"")).call(view) if kind == "handler" else view()
 
     for number, (strict, accepts, report) in enumerate(MODES, 1):
         guard, xid = assent.Guard(key=None, strict=strict), secrets.token_hex(8)
-        with expect_report(report, MISSED, caplog):
+        with expect_finding(caplog, report and MISSED):
             deliver(misses=True)
         assert read_balance(engine, account) == number - (report == "refused")
         deliver(misses=False)
         assert read_balance(engine, account) == number
 
 
-def test_a_block_that_has_sent_a_request_only_warns(engine, account, caplog):
+def test_a_block_that_has_sent_a_request_commits(engine, account, caplog):
     """A refusal would not undo the request, and each repetition would send it again."""
     def respond(_, start):
         start("200 OK", [])
         return []
 
-    with serve_wsgi(wsgiref.simple_server.make_server, respond, "") as url, expect_report("logged", MISSED, caplog):
+    with serve_wsgi(wsgiref.simple_server.make_server, respond, "") as url, expect_finding(caplog, ""):
         with orm.Session(engine) as session, assent.Guard(key=None, strict="pedantic").enter(
                 session, make_request("action", secrets.token_hex(8))):
             write_and_miss(lambda sql: session.execute(sqlalchemy.text(sql)), account, False)
@@ -196,7 +196,7 @@ def test_a_step_is_refused_before_its_commit(shop, step_client, caplog):
     for strict, accepts, report in MODES:
         shop.reset()
         shop.inside["saga"] = miss
-        with expect_report(report, MISSED, caplog), step_client.transaction(strict=strict, wait=90) as tx:
+        with expect_finding(caplog, report and MISSED), step_client.transaction(strict=strict, wait=90) as tx:
             assent.accept_warnings()
             finish(shop.call(shop.saga, 5))
         shop.check(tx, *(("ROLLED_BACK", 100) if report == "refused" else ("COMMITTED", 105)))
@@ -214,7 +214,7 @@ def test_a_doubt_about_the_declaration_of_a_step(sqlite, step_client, caplog, st
     engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
     with serve_wsgi(wsgiref.simple_server.make_server, lambda _, start: start("200 OK", []) and [b'{"step":"done"}'], "") as url:
         step = assent.Steps(engine, url=url, key="k" * 32).saga_step(compensate=lambda session, amount: None)(debit)
-        with expect_report(report, "assigns to its parameter amount", caplog), step_client.transaction(strict=strict, wait=90):
+        with expect_finding(caplog, report and "assigns to its parameter"), step_client.transaction(strict=strict, wait=90):
             step(5)
     assert bool(sqlite.run("select 1 from account where id = 'capped'")) == (report != "refused")
 
@@ -240,7 +240,6 @@ def test_a_compensation_is_repeated_until_it_is_corrected(shop, step_client, mon
             shop.send((shop.saga, 5))
         else:
             finish(shop.call(shop.saga, 5))
-            _step_audit.committed_branches.clear()  # as if the callback reached another instance
         raise KeyError
     until(is_refused, "the refusal of the compensation")
     assert shop.read() == 105
@@ -265,11 +264,11 @@ def test_the_callbacks_of_a_step_that_changes_no_object(shop, step_client, commi
     shop.check(tx, *(("COMMITTED", 106) if commits else ("ROLLED_BACK", 100)))
 
 
-@for_kinds(["fastapi-pymysql-mariadb"])
-@pytest.mark.parametrize("strict", ["all", "pedantic"])
-def test_a_step_always_records_its_tables(shop, step_client, monkeypatch, strict):
+@for_kinds(["fastapi-pymysql-mariadb"], False, "pedantic")
+@pytest.mark.parametrize("strict", [False, "all", "pedantic"])
+def test_a_step_records_its_tables_only_for_the_setting(shop, step_client, strict):
     shop.send()
-    monkeypatch.setattr(_call_notes, "RECORDED_CALLS", 0)
     with step_client.transaction(strict=strict) as tx:
         finish(shop.call(shop.saga, 5))
-    assert bool(shop.server.run(f"select token from assent_branch where xid = '{tx.xid}'")[0][0]) == (strict == "pedantic")
+    [(token,)] = shop.server.run(f"select token from assent_branch where xid = '{tx.xid}'")
+    assert bool(token) == ("pedantic" in (strict, shop.strict))

@@ -1,7 +1,7 @@
 """A step's own transaction beside those of its caller: locks, savepoints and other connections."""
 import concurrent.futures
 import contextlib
-import secrets
+import sqlite3
 import threading
 import time
 
@@ -18,12 +18,16 @@ from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
 from stacks import Account, DjangoAccount, enter, resolve
 from test_frameworks import serve_asgi
+from test_guard import make_request
 from test_propagation import KEY, create_http
-from test_steps import MAIN, expect_loss, finish, for_kinds
+from test_steps import MAIN, expect_finding, expect_loss, finish, for_kinds
 
 import assent
 import assent.fastapi
+from assent._base.blocking import run
 from assent._databases import database as _database
+from assent._databases.sqlite import Sqlite
+from assent._steps.checks import Trial
 from assent._transactions import lock_waits as _lock_waits
 
 client, shop = test_steps.client, test_steps.shop
@@ -171,7 +175,7 @@ def test_a_savepoint_cannot_roll_back_around_a_step(shop, client):
 
 
 @for_kinds(["wsgi-psycopg-postgresql"])
-def test_a_callers_savepoint_covers_the_steps_of_its_requests(shop, client, resources, caplog):
+def test_a_callers_savepoint_covers_the_steps_of_its_requests(shop, client, resources):
     for call in lambda: shop.send((shop.saga, 10)), lambda: shop.saga(10, account=shop.account):
         with pytest.raises(assent.Error, match="savepoint .* has run inside"), client.transaction() as tx:
             tx.join("postgresql", "steps")
@@ -185,10 +189,8 @@ def test_a_callers_savepoint_covers_the_steps_of_its_requests(shop, client, reso
             with contextlib.suppress(KeyError), transaction.atomic("steps"):
                 shop.send()  # without a step
                 raise KeyError
-        assert "stays committed" not in caplog.text
         transaction.set_rollback(True, "steps")
     shop.check(tx, "COMMITTED", 110)
-    assert "stays committed" in caplog.text
 
 
 @for_kinds(["fastapi-sqlite3-sqlite", "fastapi-asyncpg-postgresql", "asgi-mysqlclient-mariadb"])
@@ -215,8 +217,8 @@ def test_a_savepoint_in_a_steps_own_transaction(shop, client):
         shop.check(tx, *(("COMMITTED", 110) if end == "release" else ("ROLLED_BACK", 100)))
 
 
-@for_kinds(MAIN)
-def test_a_workers_write_fails_its_step(shop, client, caplog, monkeypatch):
+@for_kinds(MAIN, False, "all")
+def test_a_workers_write_fails_its_step_with_the_setting_all(shop, client, caplog):
     def write():
         with contextlib.suppress(assent.Error):
             if shop.is_django:
@@ -228,18 +230,12 @@ def test_a_workers_write_fails_its_step(shop, client, caplog, monkeypatch):
     engine = sqlalchemy.create_engine(shop.server.url, poolclass=sqlalchemy.NullPool)
     with stacks.Workers() as workers:
         for way in workers.WAYS:
+            shop.reset()
             shop.inside["saga"] = lambda _: workers.run(way, write)
-            with pytest.raises(assent.Error, match="a thread's write"), client.transaction() as tx:
+            with expect_finding(caplog, shop.strict and "a thread's write"), client.transaction() as tx:
                 shop.send((shop.saga, 10))
-            shop.check(tx, "ROLLED_BACK", 100)
-        assert not shop.server.run("select 1 from account where id = %s", [shop.account + "+"])
-        if not shop.is_async:  # one that was waiting for work cannot be told from an independent job
-            engine, requested = getattr(shop, "engine", None), threading.Event()
-            waiting = workers.pool.submit(lambda: requested.wait(120) and write())
-            shop.inside["saga"] = lambda _: requested.set() or waiting.exception()
-            monkeypatch.setattr(assent._base.scope.background, "_reported", set())
-            with stacks.expect_report("logged", "a thread without a request", caplog), client.transaction():
-                shop.send((shop.saga, 10))
+            shop.check(tx, *(("ROLLED_BACK", 100) if shop.strict else ("COMMITTED", 110)))
+            assert bool(shop.server.run("select 1 from account where id = %s", [shop.account + "+"])) == (not shop.strict)
 
 
 @for_kinds(["fastapi-psycopg-postgresql"])
@@ -254,15 +250,66 @@ def test_a_step_that_changes_another_session_fails_before_its_commit(shop, clien
     assert ("undo", 10) not in shop.events
 
 
-@for_kinds(["wsgi-psycopg-postgresql", "asgi-mysqlclient-mariadb"])
-def test_a_write_by_a_steps_hook_is_logged(shop, client, caplog):
+@for_kinds(["wsgi-psycopg-postgresql", "asgi-mysqlclient-mariadb"], False, "all")
+def test_a_steps_hook_may_write(shop, client, caplog):
+    """A refusal would leave half of the step."""
     def write():
-        DjangoAccount.objects.using("steps").create(id=secrets.token_hex(8), balance=0)
+        DjangoAccount.objects.using("steps").create(id=shop.account + "+", balance=1)
 
-    for hook, report in (write, "logged"), (assent.outside()(write), ""), (DjangoAccount.objects.using("steps").count, ""):
-        shop.inside["saga"] = lambda _: transaction.on_commit(hook, "steps")
-        with stacks.expect_report(report, "a hook has written", caplog), client.transaction():
-            shop.send((shop.saga, 10))
+    shop.inside["saga"] = lambda _: transaction.on_commit(write, "steps")
+    with expect_finding(caplog, ""), client.transaction() as tx:
+        shop.send((shop.saga, 10))
+    shop.check(tx, "COMMITTED", 110)
+    assert shop.server.balance(shop.account + "+") == 1
+
+
+@for_kinds(["wsgi-sqlite3-sqlite"])
+@pytest.mark.parametrize("phase", ["first use", "step", "confirm", "cancel", "failed hook", "action", "compensate"])
+def test_django_waits_for_another_writer_of_sqlite(shop, phase):
+    """Its BEGIN takes no lock, and SQLite refuses the write of a transaction that has read instead of waiting."""
+    def contend(sql):
+        """A rival takes the lock for a moment whenever a transaction begins."""
+        if sql == "BEGIN":
+            for timer in timers:
+                timer.join()
+            rival.execute("begin immediate")
+            if phase == "first use" and timers:  # the first step of another process is faster
+                rival.execute(f"create table if not exists assent_branch {Sqlite.CREATE}")
+                rival.execute("commit")
+                rival.execute("begin immediate")
+            timers.append(threading.Timer(0.1, rival.commit))
+            timers[-1].start()
+
+    def fail_in_hook(_):
+        transaction.on_commit(lambda: 1 / 0, "steps")
+
+    def call_guarded():
+        with assent.Guard(key=None).enter("steps", make_request(phase, trial.xid, "5")):
+            finish(shop.add(None, 10))
+
+    def call_step():
+        run(trial.run(lambda: shop.tcc(10, account=shop.account)))
+
+    trial, timers = Trial(), []
+    if phase in ("confirm", "cancel", "failed hook"):
+        call_step()
+    elif phase == "first use":
+        shop.server.run("drop table assent_branch")
+    connections["steps"].ensure_connection()
+    with contextlib.closing(sqlite3.connect(shop.server.path, isolation_level=None, check_same_thread=False)) as rival:
+        connections["steps"].connection.set_trace_callback(contend)
+        if phase == "failed hook":
+            shop.inside["confirm"] = fail_in_hook
+            with pytest.raises(ZeroDivisionError):
+                run(trial.finish("confirm"))
+        elif phase in ("confirm", "cancel"):
+            run(trial.finish(phase))
+        else:
+            call_guarded() if phase in ("action", "compensate") else call_step()
+        for timer in timers:
+            timer.join()
+    assert timers and shop.read() == {"confirm": 111, "failed hook": 111, "cancel": 100, "compensate": 100}.get(phase, 110)
+    assert bool(shop.server.run("select 1 from assent_branch where state < 0")) == (phase == "failed hook")
 
 
 def test_requests_leave_a_connection_of_the_pool_to_their_steps(client, resources):

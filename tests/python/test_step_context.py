@@ -8,19 +8,17 @@ import django.db.models
 import django.http
 import pytest
 import sqlalchemy
-import stacks
+from test_steps import create_engine, for_settings, run_trial
 
 import assent
-from assent._base.blocking import run
-from assent._steps.checks import Trial
 
-FARE = 1
 SURGE = contextvars.ContextVar("surge", default=1)
 
 
 @pytest.mark.parametrize("is_global", [True, False])
-@pytest.mark.parametrize("is_set, context, report", [(True, [], "logged"), (True, [SURGE], ""), (False, [], "")])
-def test_a_callback_that_reads_an_unlisted_context_variable_is_logged(sqlite, caplog, is_global, is_set, context, report):
+@pytest.mark.parametrize("is_set, context, is_lost", [(True, [], True), (True, [SURGE], False), (False, [], False)])
+@for_settings
+def test_a_callback_that_reads_an_unlisted_context_variable(sqlite, caplog, strict, is_global, is_set, context, is_lost):
     surge = SURGE
 
     def change(session):
@@ -35,12 +33,12 @@ def test_a_callback_that_reads_an_unlisted_context_variable_is_logged(sqlite, ca
     def call():
         if is_set:
             SURGE.set(2)
-        run(Trial().run(assent.Steps(engine, context=context).saga_step(compensate=change if is_global else undo)(change)))
+        step = assent.Steps(engine, context=context).saga_step(compensate=change if is_global else undo)(change)
+        run_trial(caplog, sqlite, strict, step, "reads the context variable surge" * is_lost)
 
     sqlite.run("insert into account values ('a', 0)")
-    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
-    with stacks.expect_report(report, "reads the context variable surge", caplog):
-        contextvars.copy_context().run(call)
+    engine = create_engine(sqlite)
+    contextvars.copy_context().run(call)
 
 
 class Fares(django.db.models.Manager):
@@ -76,53 +74,56 @@ class FixedTariff(Tariff):
 TARIFF, FIXED = Tariff(), FixedTariff()
 
 
-@pytest.mark.parametrize("undo, report", [
-    (lambda session: Fare.objects.update(), "logged"), (lambda session: TARIFF.find_surge(), "logged"),
-    (lambda session: Tariff.find_peak(), "logged"), (lambda session: TARIFF.find_base(), ""),
-    (lambda session: Fare.unscoped.update(), ""), (lambda session: FIXED.find_surge(), "")])
-def test_a_method_that_reads_an_unlisted_context_variable_is_logged(sqlite, caplog, undo, report):
+@pytest.mark.parametrize("undo, is_lost", [
+    (lambda session: Fare.objects.update(), True), (lambda session: TARIFF.find_surge(), True),
+    (lambda session: Tariff.find_peak(), True), (lambda session: TARIFF.find_base(), False),
+    (lambda session: Fare.unscoped.update(), False), (lambda session: FIXED.find_surge(), False)])
+@for_settings
+def test_a_method_that_reads_an_unlisted_context_variable(sqlite, caplog, strict, undo, is_lost):
     def change(session):
         session.execute(sqlalchemy.text("update account set balance = 1"))
 
     def call():
         SURGE.set(2)
-        run(Trial().run(assent.Steps(engine).saga_step(compensate=undo)(change)))
+        step = assent.Steps(engine).saga_step(compensate=undo)(change)
+        run_trial(caplog, sqlite, strict, step, "reads the context variable surge" * is_lost)
 
     sqlite.run("insert into account values ('a', 0)")
-    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
-    with stacks.expect_report(report, "reads the context variable surge", caplog):
-        contextvars.copy_context().run(call)
+    engine = create_engine(sqlite)
+    contextvars.copy_context().run(call)
 
 
-@pytest.mark.parametrize("context, report", [([], "logged"), ([SURGE], "")])
-def test_a_listener_that_reads_an_unlisted_context_variable_is_logged(sqlite, caplog, context, report):
+@pytest.mark.parametrize("context, is_lost", [([], True), ([SURGE], False)])
+@for_settings
+def test_a_listener_that_reads_an_unlisted_context_variable(sqlite, caplog, strict, context, is_lost):
     def change(session):
         session.execute(sqlalchemy.text("update account set balance = 1"))
 
     def call():
         SURGE.set(2)
-        run(Trial().run(assent.Steps(factory, context=context).saga_step(compensate=change)(change)))
+        step = assent.Steps(factory, context=context).saga_step(compensate=change)(change)
+        run_trial(caplog, sqlite, strict, step, "session reads the context variable surge" * is_lost)
 
     exec("def find(): return surge.get()", vars(fares := types.ModuleType("fares")))
     fares.surge = SURGE
     sqlite.run("insert into account values ('a', 0)")
     factory = sqlalchemy.orm.sessionmaker(sqlalchemy.create_engine("sqlite://", creator=sqlite.connect))
     sqlalchemy.event.listen(factory, "do_orm_execute", lambda _: fares.find() and None)
-    with stacks.expect_report(report, "session reads the context variable surge", caplog):
-        contextvars.copy_context().run(call)
+    contextvars.copy_context().run(call)
 
 
 @pytest.mark.parametrize("kind", [threading.local, asgiref.local.Local])
-@pytest.mark.parametrize("value, report", [(2, "logged"), (django.http.HttpRequest(), "logged"), (object(), "")])
-def test_a_callback_that_reads_a_thread_local_is_logged(sqlite, caplog, kind, value, report):
+@pytest.mark.parametrize("value, is_lost", [(2, True), (django.http.HttpRequest(), True), (object(), False)])
+@for_settings
+def test_a_callback_that_reads_a_thread_local(sqlite, caplog, strict, kind, value, is_lost):
     def change(session):
         session.execute(sqlalchemy.text(f"update account set balance = {len(str(request.depot))}"))
 
     (request := kind()).depot = value
     sqlite.run("insert into account values ('a', 0)")
-    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
-    with stacks.expect_report(report, "reads a threading.local", caplog):
-        run(Trial().run(assent.Steps(engine).saga_step(compensate=change)(change)))
+    engine = create_engine(sqlite)
+    step = assent.Steps(engine).saga_step(compensate=change)(change)
+    run_trial(caplog, sqlite, strict, step, "reads a threading.local" * is_lost)
 
 
 PACKAGE = """
@@ -135,11 +136,13 @@ def get_user(): return [find_request][0]()
 
 
 @pytest.mark.parametrize("is_local", [True, False])
-@pytest.mark.parametrize("value, sets, report", [
-    (django.http.HttpRequest(), False, "logged"), (django.http.HttpRequest(), True, ""), ("a trace", False, "")])
-def test_a_callback_that_reads_the_request_through_a_package_is_logged(sqlite, caplog, is_local, value, sets, report):
-    def read(_):
+@pytest.mark.parametrize("value, sets, is_lost", [
+    (django.http.HttpRequest(), False, True), (django.http.HttpRequest(), True, False), ("a trace", False, False)])
+@for_settings
+def test_a_callback_that_reads_the_request_through_a_package(sqlite, caplog, strict, is_local, value, sets, is_lost):
+    def read(connection):
         package.get_user()
+        connection.execute("insert into account values ('a', 0)")
 
     def set_and_read(_):
         package.set_request(value, is_local)
@@ -147,38 +150,8 @@ def test_a_callback_that_reads_the_request_through_a_package_is_logged(sqlite, c
 
     def call():
         package.set_request(value, is_local)
-        run(Trial().run(assent.Steps(sqlite.connect).saga_step(compensate=set_and_read if sets else read)(read)))
+        step = assent.Steps(sqlite.connect).saga_step(compensate=set_and_read if sets else read)(read)
+        run_trial(caplog, sqlite, strict, step, "uses the module current" * is_lost)
 
     exec(compile(PACKAGE, "site-packages/current.py", "exec"), vars(package := types.ModuleType("current")))
-    with stacks.expect_report(report, "uses the module current", caplog):
-        contextvars.copy_context().run(call)
-
-
-@pytest.mark.parametrize("way, report", [
-    ("loop", "reads zone,"), ("method", "reads self.zone,"), ("global", "reads FARE,"), ("counter", ""), ("late", "")])
-def test_a_callback_that_reads_a_changing_value_is_logged(sqlite, caplog, monkeypatch, way, report):
-    class Desk:
-        zone, calls = None, 0
-
-        def note(self, _):
-            self.bind = self.calls
-
-        def change(self, session):
-            self.calls = self.calls + 1
-            self.note(session.bind)
-            session.execute(sqlalchemy.text(f"update account set balance = {len(self.zone) + FARE}"))
-
-    def change(session):
-        session.execute(sqlalchemy.text(f"update account set balance = {len(zone)}"))
-
-    sqlite.run("insert into account values ('a', 0)")
-    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
-    desk, zone = Desk(), "a"
-    function = change if way == "loop" else desk.change
-    step = assent.Steps(engine).saga_step(compensate=function)(function)
-    zone = desk.zone = "b"
-    with stacks.expect_report(report and "logged", report or "changes while", caplog):
-        for _ in range(1 if way == "late" else 2):
-            run(Trial().run(step))
-            desk.zone = "c" if way == "method" else "b"
-            monkeypatch.setitem(globals(), "FARE", 2 if way == "global" else 1)
+    contextvars.copy_context().run(call)

@@ -1,11 +1,10 @@
-"""What a step refuses at its declaration, at the service's start and before it runs, and the warnings of its callbacks."""
+"""What a step refuses at its declaration, at the service's start and before it runs, and what the diagnostics refuse."""
 import asyncio
 import contextlib
 import contextvars
 import functools
 import inspect
 import secrets
-import sqlite3
 import typing
 
 import django.conf
@@ -20,14 +19,13 @@ from processes import until
 from sqlalchemy import orm
 from test_frameworks import serve_asgi
 from test_propagation import KEY, create_http
+from test_steps import create_engine, finish, for_settings, run_trial
 
 import assent
 import assent.django
 import assent.fastapi
 import assent.testing
 from assent._integrations.sqlalchemy import local as _sqlalchemy
-from assent._base.blocking import run
-from assent._steps.checks import Trial
 
 ENGINE = sqlalchemy.create_engine("sqlite://")
 
@@ -127,17 +125,16 @@ def test_a_step_must_be_known_when_the_service_starts(monkeypatch):
         assent.django.saga_step(compensate=undo)(undo)
 
 
-@pytest.mark.parametrize("kind, is_logged", [
+@pytest.mark.parametrize("kind, is_wrong", [
     (int, True), (bool, True), (list[int], True), ("Unknown", True), (None, False), (int | None, False), (typing.Any, False),
     (typing.TypeVar("T"), False), ("Unknown | None", False), (inspect.Signature.empty, False)])
-def test_a_step_that_returns_none_against_its_type_is_logged(sqlite, caplog, kind, is_logged):
+@pytest.mark.parametrize("strict", [False, "all"])
+def test_a_step_that_returns_none_against_its_type(sqlite, caplog, strict, kind, is_wrong):
     def reserve(connection) -> kind:
         connection.execute("insert into account values ('a', 0)")
 
-    step = assent.Steps(sqlite.connect).saga_step(compensate=undo, require_transaction=False)(reserve)
-    with stacks.expect_report("logged" * is_logged, "has returned None", caplog):
-        step()
-    assert sqlite.run("select 1 from account")
+    step = assent.Steps(sqlite.connect).saga_step(compensate=undo)(reserve)
+    run_trial(caplog, sqlite, strict, step, "has returned None" * is_wrong)
 
 
 def test_the_helper_finds_an_effect_that_a_failed_step_leaves(sqlite):
@@ -204,154 +201,77 @@ def test_an_old_cluster_refuses_a_step_before_it_runs(proxy, sqlite):
         step()
 
 
-@pytest.mark.parametrize("factor, table, message, report", [
-    (1, "account", "decorator changes", ""), (100, "account", "decorator changes the argument amount", "logged"),
-    (1, "account", "did not write", ""), (1, "refusal", "changes account, which the step did not write", "logged")])
-def test_a_compensation_that_may_not_match_its_step_is_logged(sqlite, caplog, factor, table, message, report):
-    def credit(session, amount: int):
-        session.execute(sqlalchemy.text(f"update {table} set balance = balance + {amount}"))
+@pytest.mark.parametrize("strict", [False, "all"])
+@pytest.mark.parametrize("factor, finding", [(1, ""), (100, "decorator changes the argument amount")])
+def test_a_decorator_that_changes_an_argument(sqlite, caplog, strict, factor, finding):
+    def credit(connection, amount: int):
+        connection.execute(f"insert into account values ('a', {amount})")
 
     @functools.wraps(credit)
-    def convert(session, amount):
-        credit(session, amount * factor)
+    def convert(connection, amount):
+        credit(connection, amount * factor)
 
-    def debit(session, amount: int):
-        session.execute(sqlalchemy.text(f"update account set balance = balance - {amount}"))
+    step = assent.Steps(sqlite.connect).saga_step(compensate=lambda _, amount: None)(convert)
+    run_trial(caplog, sqlite, strict, lambda: step(1), finding)
 
-    for sql in "insert into account values ('a', 1000)", "create table refusal as select 0 as balance":
+
+CREDIT, DEBIT = (f"update account set balance = balance {sign} 1" for sign in "+-")
+AUDIT, NO_MATCH = "insert into audit values (1)", f"{CREDIT} where false"
+AWARD, UNWRITTEN = "update points set n = n + 1", "which the step did not write"
+LEFT = "leaves a table other than account, whose rows the step has changed"
+NOT_UNDONE = "although its step has written"
+
+
+@for_settings
+@pytest.mark.parametrize("done, result, undone, finding", [
+    ([CREDIT], ..., [DEBIT], ""), ([AWARD], ..., [DEBIT], f"changes account, {UNWRITTEN}"),
+    ([CREDIT, AWARD], ..., [DEBIT], LEFT), ([CREDIT, "delete from points"], ..., [DEBIT], LEFT),
+    ([CREDIT, AWARD], ..., [DEBIT, "update points set n = n - 1"], ""), ([CREDIT, AUDIT], ..., [DEBIT], ""),
+    ([CREDIT, "delete from points"], ..., [DEBIT, "insert into points values (0)"], ""),
+    ([AUDIT], ..., ["delete from points", "delete from audit"], f"changes points, {UNWRITTEN}"),
+    ([AUDIT], ..., ["delete from points where false", "delete from audit"], ""),
+    ([CREDIT, AUDIT], ..., [DEBIT, AUDIT], ""),
+    ([CREDIT, AUDIT], ..., [NO_MATCH, AUDIT], "cancel of the step book has matched no row of account"),
+    ([NO_MATCH, AUDIT], ..., None, "function of the step book has matched no row of account"),
+    (["select 1 from account"], [1], [DEBIT], "found its work done"), ([AUDIT], [1], [DEBIT], ""),
+    ([AUDIT, CREDIT], [1], ["delete from audit"], "leaves a table other than audit"),
+    ([AUDIT, CREDIT], [1], ["delete from audit", DEBIT], ""), ([AUDIT, f"{CREDIT} -- declared"], [1], ["delete from audit"], ""),
+    ([AUDIT], [1], ["delete from audit", "delete from points"], "changes points"),
+    ([AUDIT], [1], ["delete from audit", AWARD], ""),
+    ([AUDIT], [None], [], NOT_UNDONE),  # Django sends nothing for filter(pk__in=[None])
+    ([AUDIT], [2], ["delete from audit where n = 2"], NOT_UNDONE), ([AUDIT], [1], ["delete from audit where n = 1"], ""),
+    ([AUDIT], [None], ["update audit set n = null"], ""),  # the result has the earlier values
+    ([AUDIT], [], ["delete from audit where false"], ""),  # the step has only left a record
+    ([AUDIT], ["declined"], ["select 1 from audit"], ""),
+    (["insert into audit select 1 where false"], [None], [], ""), (["select 1 from audit"], [None], [], "")])
+def test_the_tables_of_a_compensation_are_compared_with_those_of_its_step(sqlite, caplog, strict, done, result, undone, finding):
+    """The compensation takes the result unless that is `...`."""
+    def execute(session, statements):
+        for sql in statements:
+            with assent.outside() if "declared" in sql else contextlib.nullcontext():
+                session.execute(sqlalchemy.text(sql))
+
+    def book(session) -> list | None:
+        execute(session, done)
+        return None if result is ... else result
+
+    for sql in "insert into account values ('a', 5)", "create table points as select 0 as n", "create table audit (n)":
         sqlite.run(sql)
-    engine = sqlalchemy.create_engine(sqlite.url, poolclass=sqlalchemy.NullPool)
-    step = assent.Steps(engine).saga_step(compensate=debit)(convert)
-    with stacks.expect_report(report, message, caplog), contextlib.suppress(AssertionError):
-        assent.testing.check_steps(lambda: step(1), lambda: sqlite.run("select * from account"))
+    release = (lambda session: execute(session, undone)) if result is ... else lambda session, result: execute(session, undone)
+    step = assent.Steps(create_engine(sqlite)).saga_step(compensate=release)(book)
+    run_trial(caplog, sqlite, strict, step, finding, "" if undone is None else "cancel")
 
 
-def test_a_value_that_a_partial_binds_in_vain_is_reported(caplog):
+def test_a_partial_of_the_step_itself_would_repeat_it():
     def move(session, amount: int, sign: int = 1):
-        pass
-
-    def refund(session, amount: int, sign: int):
         pass
 
     with pytest.raises(TypeError, match="not the value that partial"):
         assent.Steps(ENGINE).saga_step(compensate=functools.partial(move, sign=-1))(move)
-    with stacks.expect_report("logged", "not the value that partial", caplog):
-        assent.Steps(ENGINE).saga_step(compensate=functools.partial(refund, sign=-1))(move)
 
 
-@pytest.mark.parametrize("default, report", [(-1, "logged"), (1, ""), (None, "")])
-def test_a_default_that_the_steps_argument_replaces_is_logged(caplog, default, report):
-    with stacks.expect_report(report, "argument sign, and not its own default", caplog):
-        assent.Steps(ENGINE).saga_step(compensate=lambda session, sign=default: None, name="move")(lambda session, sign=1: None)
-
-
-@pytest.mark.parametrize("was_accepted, report", [(True, "logged"), (False, "")])
-def test_the_refund_of_a_declined_payment_is_logged(sqlite, caplog, was_accepted, report):
-    def pay(session, is_accepted: bool):
-        for table in ("attempt", "ledger") if is_accepted else ("attempt",):
-            session.execute(sqlalchemy.text(f"insert into {table} values (1)"))
-
-    def refund(session):
-        session.execute(sqlalchemy.text("insert into ledger values (-1)"))
-
-    for table in "attempt", "ledger":
-        sqlite.run(f"create table {table} (n)")
-    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
-    step = assent.Steps(engine).saga_step(compensate=refund)(pay)
-    run(Trial().run(lambda: step(was_accepted)))
-    with stacks.expect_report(report, "changes ledger, which the step did not write", caplog):
-        run((trial := Trial()).run(lambda: step(False)))
-        run(trial.finish("cancel"))
-
-
-@pytest.mark.parametrize("done, undone, report", [
-    ("update points set n = n + 1", "select 1", "logged"), ("delete from points", "select 1", "logged"),
-    ("update points set n = n + 1", "update points set n = n - 1", ""), ("insert into points values (1)", "select 1", ""),
-    ("delete from points", "insert into points values (0)", "")])
-@pytest.mark.parametrize("table", ["points", "a table other than account"], ids=["same process", "other process"])
-def test_a_compensation_that_leaves_a_changed_table_is_logged(sqlite, caplog, done, undone, report, table):
-    def change(session, amount, sql):
-        session.execute(sqlalchemy.text(f"update account set balance = balance + {amount}"))
-        session.execute(sqlalchemy.text(sql))
-
-    sqlite.run("create table points as select 0 as n")
-    sqlite.run("insert into account values ('a', 1)")
-    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
-    step = assent.Steps(engine).saga_step(compensate=lambda session: change(session, 1, undone), name="buy")(
-        lambda session: change(session, -1, done))
-    with stacks.expect_report(report, f"leaves {table}, whose rows the step has changed", caplog):
-        run((trial := Trial()).run(step))
-        if table != "points":
-            _step_audit.own_tables.clear()
-        run(trial.finish("cancel"))
-
-
-@pytest.mark.parametrize("fails, report", [(False, "logged"), (True, "")])
-def test_a_compensation_whose_guard_row_was_deleted_is_logged(sqlite, caplog, fails, report):
-    def enrol(connection):
-        connection.execute(f"insert into account values ('a', 0) {', (1, 2, 3)' * fails}")
-
-    step = assent.Steps(sqlite.connect).saga_step(compensate=lambda connection: None)(enrol)
-    with contextlib.suppress(sqlite3.OperationalError, assent.Error):
-        run((trial := Trial()).run(step))
-    sqlite.run("delete from assent_branch where state > 0")
-    with stacks.expect_report(report, "has committed, but its guard row is gone", caplog):
-        run(trial.finish("cancel"))
-
-
-@pytest.mark.parametrize("condition, report", [("true", "logged"), ("false", "")])
-def test_a_compensation_that_deletes_the_rows_of_others_is_logged(sqlite, caplog, condition, report):
-    def enrol(session):
-        session.execute(sqlalchemy.text("insert into account values ('a', 0)"))
-
-    def leave(session):
-        session.execute(sqlalchemy.text(f"delete from reading where {condition}"))
-        session.execute(sqlalchemy.text("delete from account"))
-
-    sqlite.run("create table reading as select 1 as n")
-    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
-    with stacks.expect_report(report, "changes reading, which the step did not write", caplog):
-        run((trial := Trial()).run(assent.Steps(engine).saga_step(compensate=leave)(enrol)))
-        run(trial.finish("cancel"))
-
-
-@pytest.mark.parametrize("found, undone, message, report", [
-    ("true", "true", "step credit", ""), ("true", "false", "cancel of the step credit has matched no row of account", "logged"),
-    ("false", "false", "function of the step credit has matched no row of account", "logged"),
-    ("false", "true", "changes account, which the step did not write", "logged")])
-def test_an_audit_row_does_not_hide_an_update_of_no_row(sqlite, caplog, found, undone, message, report):
-    def change(session, condition):
-        session.execute(sqlalchemy.text(f"update account set balance = balance where {condition}"))
-        session.execute(sqlalchemy.text("insert into audit values (1)"))
-
-    sqlite.run("create table audit (n)")
-    sqlite.run("insert into account values ('a', 0)")
-    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
-    step = assent.Steps(engine).saga_step(compensate=lambda session: change(session, undone), name="credit")(
-        lambda session: change(session, found))
-    with stacks.expect_report(report, message, caplog):
-        run((trial := Trial()).run(step))
-        run(trial.finish("cancel"))
-
-
-@pytest.mark.parametrize("sql, report", [("select 1 from account", "logged"), ("insert into audit values (1)", "")])
-def test_a_compensation_that_undoes_what_its_step_has_only_found_is_logged(sqlite, caplog, sql, report):
-    def find(session) -> int:
-        session.execute(sqlalchemy.text(sql))
-        return 1
-
-    def undo(session, result: int):
-        session.execute(sqlalchemy.text(f"update account set balance = {result}"))
-
-    sqlite.run("create table audit (n)")
-    sqlite.run("insert into account values ('a', 0)")
-    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
-    with stacks.expect_report(report, "found its work done", caplog):
-        run((trial := Trial()).run(assent.Steps(engine).saga_step(compensate=undo)(find)))
-        run(trial.finish("cancel"))
-
-
-def test_a_reassigned_parameter_and_an_idle_confirm_are_logged(sqlite, caplog):
+@for_settings
+def test_a_reassigned_parameter_and_an_idle_confirm(sqlite, caplog, strict):
     def change(session, amount: int):
         session.execute(sqlalchemy.text(f"update account set balance = balance + {amount}"))
 
@@ -363,37 +283,32 @@ def test_a_reassigned_parameter_and_an_idle_confirm_are_logged(sqlite, caplog):
         session.execute(sqlalchemy.text("select 1"))
 
     sqlite.run("insert into account values ('a', 0)")
-    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
-    for function, cancel, confirm, message, report in [
-            (limit, change, change, "assigns to its parameter amount", "logged"), (limit, limit, limit, "assigns", ""),
-            (change, change, read, "used the database and changed no row", "logged"),
-            (change, change, lambda session: None, "changed no row", "")]:
-        step = assent.Steps(engine).tcc_step(confirm=confirm, cancel=cancel)(function)
-        with stacks.expect_report(report, message, caplog):
-            run((trial := Trial()).run(lambda: step(25)))
-            run(trial.finish("confirm"))
+    for function, cancel, confirm, op, finding in [
+            (limit, change, change, "", "assigns to its parameter amount"), (limit, limit, limit, "confirm", ""),
+            (change, change, read, "confirm", "used the database and changed no row"),
+            (change, change, lambda session: None, "confirm", "")]:
+        step = assent.Steps(create_engine(sqlite)).tcc_step(confirm=confirm, cancel=cancel)(function)
+        run_trial(caplog, sqlite, strict, lambda: step(25), finding, op)
 
 
-def test_a_saga_that_outlives_the_rollback_of_its_block_is_logged(assent_client, caplog):
-    for fails, context, report in (False, contextlib.nullcontext, ""), (True, assent.outside, ""), (
-            True, contextlib.nullcontext, "logged"):
-        with stacks.expect_report(report, "stays although", caplog), contextlib.suppress(KeyError):
-            with assent_client.transaction(strict="all"):
-                with context():
-                    assent_client.saga([assent.Step("", "")])
-                if fails:
-                    raise KeyError
+@pytest.mark.parametrize("stack", [stack for stack in stacks.list_stacks()
+                                   if stack.layer is stacks.Driver and stack.server == "postgresql"], ids=str)
+def test_a_step_without_a_transaction_fails_after_a_caught_error(postgresql, stack):
+    """PostgreSQL would answer its commit with a rollback."""
+    async def test(layer):
+        async def enrol_async(_):
+            await layer.execute(f"insert into account values ('{account}', 0)")
+            with contextlib.suppress(Exception):
+                await layer.execute("select 1 / 0")
 
+        function = enrol_async if stacks.is_async(stack.driver) else lambda connection: finish(enrol_async(connection))
+        steps = assent.Steps(lambda: contextlib.nullcontext(layer.handle))
+        with pytest.raises(assent.Error, match="CONFLICT"):
+            await stacks.resolve(steps.saga_step(compensate=function, name="enrol", require_transaction=False)(function)())
 
-@pytest.mark.parametrize("server, way, report", [
-    ("postgresql", "rollback", "logged"), ("mariadb", "sql", "logged"), ("mariadb", "commit", ""), ("mariadb", "cursor", "")])
-def test_a_step_without_a_transaction_reports_a_rollback(request, caplog, server, way, report):
-    def move(connection):
-        connection.cursor().execute("rollback") if way == "sql" else getattr(connection, way)()  # the first like a deadlock
-
-    step = assent.Steps(request.getfixturevalue(server).connect).saga_step(compensate=move, require_transaction=False)(move)
-    with stacks.expect_report(report, "commits after a rollback or deadlock", caplog):
-        step()
+    account = secrets.token_hex(8)
+    stack.run(postgresql, test)
+    assert not postgresql.run("select 1 from account where id = %s", [account])
 
 
 def test_a_mounted_application_gets_its_own_callbacks(sqlite, assent_client):
@@ -440,27 +355,3 @@ def test_a_commit_without_a_response_is_named(postgresql, caplog, monkeypatch):
     with pytest.raises(Exception, match="the work may have committed"):
         assent.Steps(sessions).saga_step(compensate=lambda _: None, require_transaction=False)(work)()
     assert "its hooks do not run" in caplog.text
-
-
-@pytest.mark.parametrize("work, value, undo, report", [
-    ("insert into seat values (1)", [None], "", "logged"),
-    ("insert into seat values (1)", [2], "delete from seat where n = 2", "logged"),
-    ("insert into seat values (1)", [1], "delete from seat where n = 1", ""),
-    ("insert into seat values (1)", [None], "update seat set n = null", ""),  # the result has the earlier values
-    ("insert into seat values (1)", [], "delete from seat where false", ""),  # the step has only left a record
-    ("insert into seat values (1)", ["declined"], "select 1 from seat", ""),
-    ("insert into seat select 1 where false", [None], "", ""), ("select 1 from seat", [None], "", "")])
-def test_a_compensation_whose_result_names_no_row_is_logged(sqlite, caplog, work, value, undo, report):
-    def book(session) -> list:
-        session.execute(sqlalchemy.text(work))
-        return value
-
-    def release(session, result: list):
-        if undo:  # Django sends nothing for filter(pk__in=[None])
-            session.execute(sqlalchemy.text(undo))
-
-    sqlite.run("create table seat (n)")
-    engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
-    with stacks.expect_report(report, "although its step has written", caplog):
-        run((trial := Trial()).run(assent.Steps(engine).saga_step(compensate=release)(book)))
-        run(trial.finish("cancel"))

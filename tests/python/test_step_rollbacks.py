@@ -12,7 +12,7 @@ import stacks
 import test_steps
 from django.db import transaction
 from test_propagation import KEY, create_http
-from test_steps import for_kinds
+from test_steps import expect_finding, for_kinds, for_settings
 
 import assent
 import assent.django
@@ -55,25 +55,25 @@ def test_a_block_that_has_called_a_service_compensates_before_it_ends(shop, clie
 
 
 @for_kinds(["wsgi-psycopg-postgresql"])
-def test_a_hook_that_no_compensation_undoes_is_logged(shop, client, caplog):
+@for_settings
+def test_a_hook_that_no_compensation_undoes(shop, caplog, strict):
     def add_hook(_):
         transaction.on_commit(lambda: None, "steps")
 
-    for inside, report in ({}, ""), ({"saga": add_hook, "undo": add_hook}, ""), ({"saga": add_hook}, "logged"), ({}, ""):
-        shop.inside = inside
-        with stacks.expect_report(report, "its compensation has none", caplog):
-            with contextlib.suppress(KeyError), client.transaction() as tx:
-                shop.send((shop.saga, 10))
-                raise KeyError
-            shop.check(tx, "ROLLED_BACK", 100)
+    for names, finding in ([], ""), (["saga", "undo"], ""), (["saga"], "its compensation has none"):
+        shop.inside = dict.fromkeys(names, add_hook)
+        is_undone = shop.run_trial(caplog, strict, shop.saga, 10, finding, "cancel")
+        assert shop.read() == (100 if is_undone else 110)
 
 
 @for_kinds(["wsgi-psycopg-postgresql"])
-def test_a_message_from_the_hook_of_a_step_is_logged(shop, client, caplog):
-    with servers.serve(lambda _: (200, b"")) as url:
+def test_the_hook_of_a_step_may_send_a_message(shop, client, caplog):
+    received = []
+    with servers.serve(lambda request: received.append(request) or (200, b"")) as url:
         shop.inside["saga"] = lambda _: transaction.on_commit(lambda: client.message([assent.Step(url, "")], wait=90), "steps")
-        with stacks.expect_report("logged", "message stays", caplog), client.transaction():
+        with expect_finding(caplog, ""), client.transaction():
             shop.send((shop.saga, 10))
+    assert (len(received), shop.read()) == (1, 110)
 
 
 @for_kinds(["wsgi-psycopg-postgresql"])

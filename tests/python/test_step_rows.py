@@ -2,9 +2,11 @@
 import asyncio
 import concurrent.futures
 import contextlib
+import itertools
 import secrets
 
 import pytest
+import servers
 import sqlalchemy
 import stacks
 import test_steps
@@ -12,18 +14,22 @@ from django.db import connections, models, transaction
 from processes import until
 from sqlalchemy import orm
 from stacks import Account, DjangoAccount, enter, resolve
+from test_guard import make_request
 from test_propagation import KEY
-from test_steps import KINDS, MAIN, finish, for_kinds
+from test_steps import KINDS, MAIN, expect_finding, finish, for_kinds, for_settings
 
 import assent
 from assent._databases import postgresql as _postgresql
 from assent._transactions import transaction as _transaction
 
 client, shop = test_steps.client, test_steps.shop
+OVERWRITES = "a step overwrites a row of account"
+UNLOCKED = "reads account.balance without a lock"
 
 
 @for_kinds(MAIN)
-def test_a_step_that_leaves_no_write(shop, client, caplog):
+@pytest.mark.parametrize("strict", [False, "all"])
+def test_a_step_that_leaves_no_write(shop, caplog, strict):
     async def undo_all(handle):
         with contextlib.suppress(KeyError):
             async with enter(transaction.atomic("steps") if shop.is_django else handle.begin_nested()):
@@ -31,19 +37,17 @@ def test_a_step_that_leaves_no_write(shop, client, caplog):
                 await resolve(handle and handle.flush())
                 raise KeyError
 
-    for step, amount, report in (shop.saga, 0, "logged"), (shop.saga, 1, ""), (shop.pay, 0, ""):
-        with stacks.expect_report(report, "has returned without a write", caplog), client.transaction():
-            shop.send((step, amount))
+    for step, amount, finding in (shop.saga, 0, "has returned without a write"), (shop.saga, 1, ""), (shop.pay, 0, ""):
+        shop.run_trial(caplog, strict, step, amount, finding)
     shop.inside["saga"] = undo_all if shop.is_async else lambda handle: finish(undo_all(handle))
-    for amount, report in (0, "logged"), (1, ""):
-        with stacks.expect_report(report, "all its writes were rolled back", caplog), client.transaction() as tx:
-            shop.send((shop.saga, amount))
-        shop.check(tx, "COMMITTED", 101 + amount)
+    for amount, finding in (0, "all its writes were rolled back"), (1, ""):
+        shop.run_trial(caplog, strict, shop.saga, amount, finding)
+        assert shop.read() == 101 + amount
 
 
 @for_kinds([kind for kind in KINDS if "sqlite" not in kind and "driver" not in kind])
 @pytest.mark.parametrize("rival", ["none", "other", "own"])
-def test_a_callback_loses_no_update_and_a_step_reports_one(shop, client, caplog, rival):
+def test_a_callback_loses_no_update_and_a_step_may_be_refused_for_one(shop, client, caplog, rival):
     """`rival` adds 5 after the first load of each function."""
     async def execute(handle, sql):
         await resolve(connections["steps"].cursor().execute(sql) if shop.is_django else handle.execute(sqlalchemy.text(sql)))
@@ -66,16 +70,20 @@ def test_a_callback_loses_no_update_and_a_step_reports_one(shop, client, caplog,
     runs = []
     for name, amount in ("saga", 10), ("undo", -10):
         shop.inside[name] = lambda handle, amount=amount: (resolve if shop.is_async else finish)(change(handle, amount))
-    with stacks.expect_report("logged" * (rival == "other"), "a step overwrites a row of account", caplog):
+    with expect_finding(caplog, ""):
         with pytest.raises(KeyError), client.transaction() as tx:
             shop.send((shop.saga, 0))
             raise KeyError
         shop.check(tx, "ROLLED_BACK", 105 if rival == "other" else 100)
     assert runs == [10, -10] + [-10] * (rival != "none")
+    runs.clear()
+    shop.run_trial(caplog, "pedantic", shop.saga, 0, OVERWRITES * (rival == "other"))
+    assert shop.read() == 110
 
 
 @for_kinds([kind for kind in KINDS if "sqlite" not in kind and "driver" not in kind])
-def test_a_callback_that_overwrites_a_number_with_sql(shop, client, caplog):
+@for_settings
+def test_a_callback_that_overwrites_a_number_with_sql(shop, caplog, strict):
     async def undo(handle, form):
         if shop.is_django:
             rows = DjangoAccount.objects.using("steps").filter(id=shop.account)
@@ -88,17 +96,16 @@ def test_a_callback_that_overwrites_a_number_with_sql(shop, client, caplog):
             update = sqlalchemy.update(Account).filter_by(id=shop.account, **{"balance": read} if form == "compare" else {})
             await resolve(handle.execute(update.values(balance=Account.balance + 1 if form == "add" else read + 1)))
 
+    shop.inside["saga"] = lambda handle: (resolve if shop.is_async else finish)(shop.add(handle, 10))
     for count, form in enumerate(["lock", "compare", "add", "overwrite"], 1):
         shop.inside["undo"] = lambda handle, form=form: (resolve if shop.is_async else finish)(undo(handle, form))
-        with stacks.expect_report("logged" * (form == "overwrite"), "reads account.balance without a lock", caplog):
-            with pytest.raises(KeyError), client.transaction() as tx:
-                shop.send((shop.saga, 0))
-                raise KeyError
-            shop.check(tx, "ROLLED_BACK", 100 + count)
+        is_done = shop.run_trial(caplog, strict, shop.saga, 0, UNLOCKED * (form == "overwrite"), "cancel")
+        assert shop.read() == 100 + 10 * count + count - (not is_done)
 
 
 @for_kinds(["fastapi-asyncpg-postgresql", "fastapi-aiomysql-mariadb"])
-def test_the_forms_in_which_a_step_overwrites_a_number(shop, client, caplog):
+@for_settings
+def test_the_forms_in_which_a_step_overwrites_a_number(shop, caplog, strict):
     async def change(session, sql, amount):
         await session.execute(sqlalchemy.text("select balance from account where id = :id"), {"id": shop.account})
         await session.execute(sqlalchemy.text(sql), {"id": shop.account, "n": amount})
@@ -108,17 +115,16 @@ def test_the_forms_in_which_a_step_overwrites_a_number(shop, client, caplog):
     upsert = "insert into account (id, balance) values (:id, :n) " + (
         "on conflict (id) do update set balance = " if is_postgresql else "on duplicate key update balance = ")
     inserted = "excluded.balance" if is_postgresql else "values(balance)"
-    for sql, amount, report in [
-            (update(":n"), 5, "logged"), (update(":n"), 0, ""), (update(":n + balance"), 5, ""), (upsert + ":n", 6, "logged"),
-            (upsert + inserted, 7, "logged"), (f"{upsert}{inserted} + account.balance", 5, "")]:
-        shop.inside["saga"] = lambda session, sql=sql, amount=amount: change(session, sql, amount)
-        with stacks.expect_report(report, "reads account.balance without a lock", caplog), client.transaction():
-            shop.send((shop.saga, 0))
+    for sql, amount, finding in [
+            (update(":n"), 5, UNLOCKED), (update(":n"), 0, ""), (update(":n + balance"), 5, ""), (upsert + ":n", 6, UNLOCKED),
+            (upsert + inserted, 7, UNLOCKED), (f"{upsert}{inserted} + account.balance", 5, "")]:
+        shop.inside["saga"], before = lambda session, sql=sql, amount=amount: change(session, sql, amount), shop.read()
+        assert shop.run_trial(caplog, strict, shop.saga, 0, finding) == (shop.read() != before)
 
 
 @for_kinds(["fastapi-psycopg-postgresql"])
-@pytest.mark.parametrize("level, report", [("read committed", "logged"), ("repeatable read", "")])
-def test_an_overwritten_number_is_correct_if_the_server_refuses_a_loss(shop, client, caplog, level, report):
+@pytest.mark.parametrize("level, finding", [("read committed", UNLOCKED), ("repeatable read", "")])
+def test_an_overwritten_number_is_correct_if_the_server_refuses_a_loss(shop, caplog, level, finding):
     async def change(session):
         read = await resolve(session.scalar(sqlalchemy.select(Account.balance).filter_by(id=shop.account)))
         await resolve(session.execute(sqlalchemy.update(Account).filter_by(id=shop.account).values(balance=read + 1)))
@@ -127,47 +133,45 @@ def test_an_overwritten_number_is_correct_if_the_server_refuses_a_loss(shop, cli
         connection.exec_driver_sql(f"set transaction isolation level {level}")
 
     shop.inside["saga"] = lambda session: finish(change(session))
-    sqlalchemy.event.listen(sqlalchemy.Engine, "begin", set_level)
-    try:
-        with stacks.expect_report(report, "reads account.balance without a lock", caplog), client.transaction() as tx:
-            shop.send((shop.saga, 0))
-    finally:
-        sqlalchemy.event.remove(sqlalchemy.Engine, "begin", set_level)
-    shop.check(tx, "COMMITTED", 101)
+    sqlalchemy.event.listen(shop.engine, "begin", set_level)
+    shop.run_trial(caplog, "pedantic", shop.saga, 0, finding)
+    assert shop.read() == (100 if finding else 101)
 
 
 @for_kinds(["fastapi-psycopg-postgresql"])
 @pytest.mark.parametrize("earlier", [0, 10])
-def test_a_step_that_merges_an_outdated_object(shop, client, caplog, earlier):
+@for_settings
+def test_a_step_that_merges_an_outdated_object(shop, caplog, strict, earlier):
     with orm.Session(sqlalchemy.create_engine("postgresql+psycopg://", creator=shop.server.connect)) as session:
         row = session.get(Account, shop.account)
     session.bind.dispose()
     shop.server.run(f"update account set balance = balance + {earlier} where id = '{shop.account}'")
     row.balance += 1
     shop.inside["saga"] = lambda session: session.merge(row).balance
-    with stacks.expect_report("logged" * bool(earlier), "a step overwrites a row of account", caplog), client.transaction():
-        shop.send((shop.saga, 0))
+    has_committed = shop.run_trial(caplog, strict, shop.saga, 0, OVERWRITES * bool(earlier))
+    assert shop.read() == (101 if has_committed else 110)
 
 
 @for_kinds(["wsgi-psycopg-postgresql"])
 @pytest.mark.parametrize("earlier", ["nothing", "step", "own save"])
-def test_a_step_that_saves_an_object_of_its_caller(shop, client, caplog, earlier):
+@for_settings
+def test_a_step_that_saves_an_object_of_its_caller(shop, client, caplog, strict, earlier):
     shop.send()  # which starts the middleware
-    with stacks.expect_report("logged" * (earlier == "step"), "a step overwrites a row of account", caplog):
-        with client.transaction():
-            row = DjangoAccount.objects.using("steps").get(id=shop.account)
-            if earlier == "step":
-                shop.saga(10, account=shop.account)
-            elif earlier == "own save":
-                with assent.outside():
-                    row.balance += 1
-                    row.save()
-            shop.inside["saga"] = lambda _: row.save()
-            shop.saga(0, account=shop.account)
+    with expect_finding(caplog, finding := strict and OVERWRITES * (earlier == "step")), client.transaction(strict=strict) as tx:
+        row = DjangoAccount.objects.using("steps").get(id=shop.account)
+        if earlier == "step":
+            shop.saga(10, account=shop.account)
+        elif earlier == "own save":
+            with assent.outside():
+                row.balance += 1
+                row.save()
+        shop.inside["saga"] = lambda _: row.save()
+        shop.saga(0, account=shop.account)
+    shop.check(tx, "ROLLED_BACK" if finding else "COMMITTED", 100 + (earlier == "own save"))
 
 
 @for_kinds(["fastapi-psycopg-postgresql", "wsgi-psycopg-postgresql"])
-def test_a_step_reports_the_loss_of_an_update_that_has_not_committed_yet(shop, client, caplog):
+def test_the_loss_of_an_update_that_has_not_committed_yet(shop, caplog):
     def change(handle):
         row = DjangoAccount.objects.using("steps").get(id=shop.account) if shop.is_django else handle.get(Account, shop.account)
         row.balance += 10
@@ -175,12 +179,93 @@ def test_a_step_reports_the_loss_of_an_update_that_has_not_committed_yet(shop, c
             row.save()
 
     shop.inside["saga"] = change
-    with stacks.expect_report("logged", "a step overwrites a row of account", caplog):
-        with concurrent.futures.ThreadPoolExecutor() as pool, shop.server.connect() as rival, client.transaction():
-            rival.execute("update account set balance = balance + 5 where id = %s", [shop.account])
-            pool.submit(lambda: (until(lambda: shop.server.run("select 1 from pg_locks where not granted"), "the step waits"),
-                                 rival.commit()))
+    with concurrent.futures.ThreadPoolExecutor() as pool, shop.server.connect() as rival:
+        rival.execute("update account set balance = balance + 5 where id = %s", [shop.account])
+        pool.submit(lambda: (until(lambda: shop.server.run("select 1 from pg_locks where not granted"), "the step waits"),
+                             rival.commit()))
+        shop.run_trial(caplog, "pedantic", shop.saga, 0, OVERWRITES)
+    assert shop.read() == 105
+
+
+class Team(models.Model):
+    class Meta:
+        app_label, db_table = "bank", "team"
+
+
+class Member(models.Model):
+    team = models.ForeignKey(Team, models.DO_NOTHING, null=True)
+
+    class Meta:
+        app_label, db_table = "bank", "member"
+
+
+@for_kinds(["wsgi-psycopg-postgresql", "asgi-mysqlclient-mariadb", "fastapi-psycopg-postgresql"])
+@for_settings
+def test_a_step_may_update_its_own_new_row(shop, caplog, strict):
+    def bill(session):
+        if shop.is_django:
+            row, _ = DjangoAccount.objects.using("steps").get_or_create(id=name, defaults={"balance": 0})
+            row.balance = 750
+            row.save()
+        elif session.scalar(sqlalchemy.select(Account.balance).filter_by(id=name)) is None:
+            session.execute(sqlalchemy.insert(Account).values(id=name, balance=0))
+            session.execute(sqlalchemy.update(Account).filter_by(id=name).values(balance=750))
+
+    def void(session):
+        assert shop.server.balance(name) == 750
+        (DjangoAccount.objects.using("steps") if shop.is_django else session.query(Account)).filter(
+            models.Q(id=name) if shop.is_django else Account.id == name).delete()
+
+    name, shop.inside = shop.account + "+", {"saga": bill, "undo": void}
+    shop.run_trial(caplog, strict, shop.saga, 0, op="cancel")
+    assert not shop.server.run("select 1 from account where id = %s", [name])
+
+
+@for_kinds(["wsgi-sqlite3-sqlite"])
+@for_settings
+def test_a_step_may_assign_a_foreign_key(shop, caplog, strict):
+    def join(_):
+        Team.objects.using("steps").get(id=3).member_set.add(Member.objects.using("steps").get(id=1))
+
+    for sql in "create table team as select 3 as id", "create table member as select 1 as id, null as team_id":
+        shop.server.run(sql)
+    shop.inside["saga"] = join
+    shop.run_trial(caplog, strict, shop.saga, 0)
+    assert shop.server.run("select team_id from member") == [(3,)]
+
+
+@for_kinds(["wsgi-psycopg-postgresql"], False, "pedantic")
+def test_the_application_may_send_the_signals_of_a_save_itself(shop, client, resources, caplog):
+    """It passes only the arguments that its own receivers use."""
+    def allocate(amount):
+        rows = DjangoAccount.objects.using("steps").filter(id=shop.account)
+        given = {"instance": rows.get(), "using": "steps", "raw": False}
+        calls = [dict(chosen) for count in range(4) for chosen in itertools.combinations(given.items(), count)]
+        calls += [given | {"using": None}, given | {"using": "unknown"}, given | {"instance": None}, given | {"instance": "a"}]
+        for sender, arguments in itertools.product([DjangoAccount, models.Model], calls):
+            models.signals.pre_save.send(sender, **arguments)
+        rows.update(balance=models.F("balance") + amount)
+        for sender, arguments in itertools.product([DjangoAccount, models.Model], calls):
+            models.signals.post_save.send(sender, **arguments)
+
+    async def serve():
+        allocate(1)
+
+    shop.inside = {"saga": lambda _: allocate(10), "undo": lambda _: allocate(-10)}
+    with expect_finding(caplog, ""):
+        allocate(1)
+        assert shop.send(serve).status_code == 200
+        with client.transaction(strict=shop.strict, wait=90) as tx:
+            tx.join("postgresql", "steps")
+            allocate(1)
+        for op, amount in ("action", 5), ("compensate", -4):
+            with assent.Guard(key=None, strict=shop.strict).enter("steps", make_request(op, shop.account)) as call:
+                allocate(amount if call.op == op else 0)
+        with pytest.raises(KeyError), client.transaction() as tx:
             shop.send((shop.saga, 0))
+            assert shop.read() == 114
+            raise KeyError
+        shop.check(tx, "ROLLED_BACK", 104)
 
 
 class Car(stacks.Base):
@@ -223,31 +308,24 @@ def test_a_callback_loses_no_update_of_a_json_column(shop, client, has_rival):
 
 
 @for_kinds(["wsgi-psycopg-postgresql"])
-def test_a_step_that_matches_no_row_within_a_savepoint(shop, client, caplog, resources):
-    for account, report in (f"{shop.account}-missing", "logged"), (shop.account, ""):
+@pytest.mark.parametrize("strict", ["all", "pedantic"])
+def test_a_step_that_matches_no_row_within_a_savepoint(shop, client, caplog, resources, strict):
+    for account, finding in (f"{shop.account}-missing", "changed no row" * (strict == "pedantic")), (shop.account, ""):
         shop.inside["saga"] = lambda _: DjangoAccount.objects.using("steps").filter(id=account).update(balance=5)
-        with stacks.expect_report(report, "changed no row", caplog), client.transaction(strict="all") as tx:
+        with expect_finding(caplog, finding), client.transaction(strict=strict) as tx:
             tx.join("postgresql", "steps")
             with transaction.atomic("steps"):
                 shop.saga(0, account=shop.account)
+        shop.check(tx, "ROLLED_BACK" if finding else "COMMITTED", 5 if account == shop.account else 100)
 
 
 @for_kinds(["fastapi-psycopg-postgresql", "wsgi-psycopg-postgresql"])
 def test_a_step_in_a_block_that_refuses_all(shop, client, caplog):
-    def write_in_hook(_):
-        transaction.on_commit(lambda: DjangoAccount.objects.using("steps").create(id=f"{shop.account}2", balance=0), "steps")
-
     shop.send()  # which starts the middleware
-    rows = [(shop.saga, 0, None, "refused"), (shop.pay, 0, None, ""), (shop.saga, 1, None, "")]
-    for step, amount, hook, report in rows + [(shop.saga, 1, write_in_hook, "logged")] * shop.is_django:
-        shop.reset()
-        shop.inside = {"saga": hook} if hook else {}
-        message = "after its step's commit" if hook else "without a write"
-        with stacks.expect_report(report, message, caplog):
-            with client.transaction(strict="all") as tx:
-                finish(shop.call(step, amount))
-        shop.check(tx, *(("ROLLED_BACK", 100) if report == "refused" else ("COMMITTED", 100 + amount)))
-        assert bool(shop.server.run(f"select 1 from account where id = '{shop.account}2'")) == bool(hook)
+    for step, amount, finding in (shop.saga, 0, "without a write"), (shop.pay, 0, ""), (shop.saga, 1, ""):
+        with expect_finding(caplog, finding), client.transaction(strict="all") as tx:
+            finish(shop.call(step, amount))
+        shop.check(tx, "ROLLED_BACK" if finding else "COMMITTED", 100 + amount)
 
 
 @for_kinds(["fastapi-asyncpg-postgresql", "fastapi-aiomysql-mariadb"])
@@ -308,12 +386,14 @@ def test_a_step_on_a_drivers_connection_that_changes_no_row(request, assent_node
             finish(debit_async(connection, amount))
 
         function = debit_async if is_async else debit
-        steps = assent.Steps(lambda: contextlib.nullcontext(layer.handle), url="http://stock", key=KEY)
+        steps = assent.Steps(lambda: contextlib.nullcontext(layer.handle), url=url, key=KEY)
         step = steps.saga_step(compensate=function)(function)
         async with enter((assent.AsyncClient if is_async else assent.Client)(assent_node.url, timeout=90)) as client:
-            for amount, report in (1, ""), (500, "logged"):
-                with stacks.expect_report(report, "has returned without a write", caplog):
-                    async with enter(client.transaction()):
+            for strict, amount, finding in (False, 500, ""), ("all", 1, ""), ("all", 500, "has returned without a write"):
+                with expect_finding(caplog, finding):
+                    async with enter(client.transaction(strict=strict, wait=90)):
                         await resolve(step(amount))
 
-    stack.run(server, test)
+    with servers.serve(lambda _: (200, b'{"step":"done"}')) as url:
+        stack.run(server, test)
+    assert server.run(f"select balance from account where id = '{account}'")[0][0] == 99

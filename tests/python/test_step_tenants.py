@@ -4,11 +4,10 @@ import contextvars
 
 import pytest
 import sqlalchemy
-import stacks
 import test_steps
 from django.db import connections, transaction
 from sqlalchemy import orm
-from test_steps import finish, for_kinds, tenant
+from test_steps import expect_finding, finish, for_kinds, for_settings, run_trial, tenant
 
 import assent
 import assent.testing
@@ -17,7 +16,7 @@ client, shop = test_steps.client, test_steps.shop
 
 
 @for_kinds(["wsgi-psycopg-postgresql"])
-def test_a_step_and_its_callbacks_keep_the_tenant_of_django_tenants(shop, client, monkeypatch, caplog):
+def test_a_step_and_its_callbacks_keep_the_tenant_of_django_tenants(shop, client, monkeypatch):
     def set_tenant(wrapper, tenant, include_public=True):
         wrapper.tenant = wrapper.schema_name = tenant
 
@@ -39,20 +38,26 @@ def test_a_step_and_its_callbacks_keep_the_tenant_of_django_tenants(shop, client
     assert seen == ["other", "other"]
 
 
-@for_kinds(["wsgi-psycopg-postgresql"])
-def test_a_step_without_the_search_path_of_its_caller_is_logged(shop, client, caplog):
+@for_kinds(["wsgi-psycopg-postgresql"], False, "pedantic")
+def test_a_step_without_the_search_path_of_its_caller(shop, client, caplog):
     async def order():
         with transaction.atomic("steps"), connections["steps"].cursor() as cursor:
             cursor.execute(sql)
             await shop.call(shop.saga, 1)
 
-    for sql, report in ("select 1", ""), ("set local search_path = other, public", "logged"):
-        with stacks.expect_report(report, "lacks its caller's search_path", caplog), client.transaction():
+    for sql, finding in ("select 1", ""), ("set local search_path = other, public", shop.strict and "caller's search_path"):
+        shop.reset()
+        with expect_finding(caplog, finding), client.transaction() as tx:
             shop.send(order)
+        shop.check(tx, *(("ROLLED_BACK", 100) if finding else ("COMMITTED", 101)))
 
 
 @for_kinds(["wsgi-psycopg-postgresql"])
-def test_a_backend_may_choose_the_schema_for_each_cursor(shop, client, monkeypatch, caplog):
+def test_a_backend_may_choose_the_schema_for_each_cursor(shop, monkeypatch, caplog):
+    def order():
+        shop.saga(1, account=shop.account)
+        paths.append(path)
+
     def create_cursor(wrapper, name=None):
         wrapper.connection.execute(f"set local search_path = {paths[-1]}")
         return original(wrapper, name)
@@ -60,14 +65,11 @@ def test_a_backend_may_choose_the_schema_for_each_cursor(shop, client, monkeypat
     shop.server.run("create schema if not exists other")
     original = (kind := type(connections["steps"])).create_cursor
     monkeypatch.setattr(kind, "create_cursor", create_cursor)
-    for path, report in ("other, public", ""), ("public", "logged"):
+    for strict, path, finding in [(False, "public", ""), ("pedantic", "other, public", ""),
+                                  ("pedantic", "public", "step saga begins in another")]:
         paths = ["other, public"]
-        with stacks.expect_report(report, "step saga begins in another", caplog):
-            with pytest.raises(KeyError), client.transaction() as tx:
-                shop.send((shop.saga, 1))
-                paths.append(path)
-                raise KeyError
-            shop.check(tx, "ROLLED_BACK", 100)
+        run_trial(caplog, shop.server, strict, order, finding, "cancel")
+    assert shop.read() == 101
 
 
 @for_kinds(["fastapi-psycopg-postgresql"])
@@ -91,19 +93,16 @@ def test_a_compensation_without_the_translation_of_schemas_is_refused(shop):
 
 
 @for_kinds(["fastapi-psycopg-postgresql"])
-def test_a_compensation_in_another_schema_or_without_a_write_is_logged(shop, client, caplog):
-    async def order():
-        await shop.call(shop.saga, amount)
+@for_settings
+@pytest.mark.parametrize("amount, path, finding", [
+    (1, "public", ""), (1, "other, public", "step saga begins in another"), (0, "public", "changed no row")])
+def test_a_compensation_in_another_schema_or_without_a_write(shop, caplog, strict, amount, path, finding):
+    def order():
+        shop.saga(amount, account=shop.account)
         paths.append(path)
 
+    paths = ["public"]
     shop.server.run("create schema if not exists other")
     sqlalchemy.event.listen(shop.engine, "begin", lambda one: one.exec_driver_sql(f"set local search_path = {paths[-1]}"))
-    for amount, path, message, report in [(1, "public", "step saga begins in another", ""), (1, "public", "changed no row", ""),
-                                          (1, "other, public", "step saga begins in another", "logged"),
-                                          (0, "public", "changed no row", "logged")]:
-        paths = ["public"]
-        with stacks.expect_report(report, message, caplog):
-            with pytest.raises(KeyError), client.transaction() as tx:
-                shop.send(order)
-                raise KeyError
-            shop.check(tx, "ROLLED_BACK", 100)
+    is_undone = run_trial(caplog, shop.server, strict, order, finding, "cancel")
+    assert shop.read() == (100 if is_undone else 100 + amount)

@@ -1,10 +1,12 @@
 """The arguments and results that a step stores, and what a deployment may change of their types."""
 import collections
 import contextlib
+import contextvars
 import dataclasses
 import datetime
 import enum
 import functools
+import inspect
 import sqlite3
 import types
 import typing
@@ -22,6 +24,7 @@ from django.utils.datastructures import MultiValueDict
 from requests.structures import CaseInsensitiveDict
 from test_frameworks import serve_asgi
 from test_propagation import KEY, create_http
+from test_steps import for_settings, run_trial
 
 import assent
 import assent.fastapi
@@ -51,13 +54,6 @@ class Cart:
         return self.price - self.discount
 
 
-def test_an_attribute_of_a_dataclass_that_is_not_a_field_causes_a_warning(caplog):
-    cart = Cart(20)
-    assert cart.total == 20 and _values.store(cart, [Cart]) == {"price": 20} and "Cart" not in caplog.text
-    cart.discount = 10
-    assert _values.store(cart, [Cart]) == {"price": 20} and "Cart.discount is not a field" in caplog.text
-
-
 def test_an_enum_with_numbers_can_be_a_key():
     zone = enum.IntEnum("Zone", "VALLEY SUMMIT")
     assert list(map(repr, _values.load(_values.store({zone.SUMMIT: 3}, [dict[zone, int]]), dict[zone, int]))) == [repr(zone(2))]
@@ -77,37 +73,10 @@ def test_the_refusal_of_a_key_names_the_remedy(key):
         _values.store({"id": 1, "duty": Decimal(2)}, [dict])
 
 
-def test_a_dictionary_with_lookups_of_its_own_causes_a_warning(caplog):
-    for given in collections.OrderedDict(a=1), types.MappingProxyType({"a": 1}):
-        assert _values.store(given, [dict]) == {"a": 1} and "lookups" not in caplog.text
-    for given in collections.Counter(a=1), MultiValueDict({"a": [2, 1]}), CaseInsensitiveDict(a=1):
-        assert _values.store(given, [dict]) == {"a": 1} and f"{type(given).__name__} as a plain dict" in caplog.text
-
-
-@pytest.mark.parametrize("base", [str, list, tuple])
-def test_a_value_with_an_equality_of_its_own_causes_a_warning(caplog, base):
-    for name, members in ("Label", {}), ("Plate", {"__eq__": lambda *_: True}):
-        _values.store(type(name + base.__name__, (base,), members)("ab"), [base])
-    assert f"Plate{base.__name__} as a plain" in caplog.text and "Label" not in caplog.text
-
-
-def test_a_zone_of_another_library_causes_a_warning(caplog):
-    class Summer(datetime.tzinfo):
-        def utcoffset(self, time):
-            return datetime.timedelta(hours=2 if time.month == 7 else 1)
-
-    for zone, is_reported in (datetime.timezone(datetime.timedelta(hours=2)), False), (Summer(), True):
-        _values.store(datetime.datetime(2026, 7, 1, tzinfo=zone), [datetime.datetime])
-        assert ("only the offset of its" in caplog.text) == is_reported
-
-
-def test_the_second_of_two_equal_local_times_stays_the_second(caplog):
-    for fold in 0, 1:
-        time = datetime.datetime(2026, 10, 25, 2, 30, fold=fold)
-        assert _values.load(_values.store(time, [datetime.datetime]), datetime.datetime).fold == fold
-        rental = pydantic.create_model("Rental", end=(datetime.datetime, ...))
-        with stacks.expect_report("logged" * fold, "without its `fold`", caplog):
-            _values.store(rental(end=time), [rental])
+@pytest.mark.parametrize("fold", [0, 1])
+def test_the_second_of_two_equal_local_times_stays_the_second(fold):
+    time = datetime.datetime(2026, 10, 25, 2, 30, fold=fold)
+    assert _values.load(_values.store(time, [datetime.datetime]), datetime.datetime).fold == fold
 
 
 class Order(pydantic.BaseModel):
@@ -258,18 +227,85 @@ def test_a_deployment_that_reorders_a_type_gets_no_wrong_value(sqlite, monkeypat
         assent.testing.check_steps(lambda: step({side}), lambda: sqlite.run("select id from account"))
 
 
-@pytest.mark.parametrize("stored, report", [([1, 2], ""), ([2, 1], "logged")])
-def test_a_set_that_a_callback_gets_in_another_order_is_reported(caplog, stored, report):
-    def share(connection, people: dict[str, set[int]]):
-        pass
+def declare_step(server, kind, **options):
+    """Both of its functions take a value of that type."""
+    def release(connection, value: kind):
+        connection.execute("delete from account")
 
-    declaration = assent.Steps(ENGINE).saga_step(compensate=share)(share)._assent_step
-    with stacks.expect_report(report, "a set in another order", caplog):
-        assert declaration.load_arguments("cancel", {"people": {"a": stored}}, True) == {"people": {"a": {1, 2}}}
+    def hold(connection, value: kind):
+        connection.execute("insert into account values ('a', 0)")
+
+    return assent.Steps(server.connect, **options).saga_step(compensate=release)(hold)
 
 
-@pytest.mark.parametrize("later_rate, report", [(2, ""), (3, "logged")])
-def test_a_field_that_is_computed_anew_for_a_callback_is_reported(sqlite, caplog, later_rate, report):
+class Summer(datetime.tzinfo):
+    def utcoffset(self, time):
+        return datetime.timedelta(hours=2 if time.month == 7 else 1)
+
+
+class Plate(str):
+    def __str__(self):
+        return self.upper()
+
+
+class Rental(pydantic.BaseModel):
+    end: datetime.datetime
+
+
+def change_cart(name, value):
+    vars(cart := Cart(20))[name] = value
+    return cart
+
+
+LOSSES = [
+    (change_cart("total", 20), Cart, ""), (change_cart("discount", 10), Cart, "Cart.discount is not a field"),
+    (collections.OrderedDict(a=1), dict, ""), (types.MappingProxyType({"a": 1}), dict, ""),
+    *[(one, dict, f"{type(one).__name__} as a plain dict")
+      for one in (collections.Counter(a=1), MultiValueDict({"a": [2, 1]}), CaseInsensitiveDict(a=1))],
+    *[(type("Label", (base,), members)("ab"), base, "without its ==" * bool(members))
+      for base in (str, list, tuple) for members in ({}, {"__eq__": lambda *_: True})],
+    (datetime.datetime(2026, 7, 1, tzinfo=datetime.timezone(datetime.timedelta(hours=2))), datetime.datetime, ""),
+    (datetime.datetime(2026, 7, 1, tzinfo=Summer()), datetime.datetime, "only the offset of its Summer"),
+    *[(Rental(end=datetime.datetime(2026, 10, 25, 2, 30, fold=fold)), Rental, "without its `fold`" * fold) for fold in (0, 1)],
+    (Plate("A"), str, ""), (Plate("a"), str, "without its own text"), ([Plate("a")], list[str], "without its own text")]
+
+
+@for_settings
+@pytest.mark.parametrize("value, kind, finding", LOSSES, ids=range(len(LOSSES)))
+def test_a_value_that_loses_a_property(sqlite, caplog, strict, value, kind, finding):
+    step = declare_step(sqlite, kind)
+    run_trial(caplog, sqlite, strict, lambda: step(value), finding)
+
+
+@for_settings
+def test_a_context_variable_that_loses_a_property(sqlite, caplog, strict):
+    def call():
+        plate.set(Plate("a"))
+        step(1)
+
+    step = declare_step(sqlite, int, context=[plate := contextvars.ContextVar("plate")])
+    contextvars.copy_context().run(run_trial, caplog, sqlite, strict, call, "without its own text")
+
+
+@pytest.mark.parametrize("value, kind", FAITHFUL, ids=range(len(FAITHFUL)))
+def test_the_diagnostics_accept_a_faithful_value(sqlite, caplog, value, kind):
+    step = declare_step(sqlite, kind)
+    run_trial(caplog, sqlite, "pedantic", lambda: step(value), op="cancel")
+
+
+def test_the_diagnostics_accept_a_set_in_another_order(sqlite, caplog):
+    """Its order depends on its history and on the process."""
+    people = set(range(100))
+    for person in people - {1, 8}:
+        people.remove(person)
+    assert list(people) != list(set(list(people)))
+    step = declare_step(sqlite, set[int])
+    run_trial(caplog, sqlite, "pedantic", lambda: step(people), op="cancel")
+
+
+@for_settings
+@pytest.mark.parametrize("later_rate, finding", [(2, ""), (3, "has computed its field cents anew")])
+def test_a_field_that_is_computed_anew_for_a_callback(sqlite, caplog, strict, later_rate, finding):
     @dataclasses.dataclass
     class Duty:
         dollars: int
@@ -278,36 +314,32 @@ def test_a_field_that_is_computed_anew_for_a_callback_is_reported(sqlite, caplog
         def __post_init__(self):
             self.cents = self.dollars * rates[-1]
 
-    def release(connection, duties: list[Duty]):
-        connection.execute("delete from account")
-
-    def hold(connection, duties: list[Duty]):
-        connection.execute("insert into account values ('a', 0)")
-
     def act():
-        rates.append(2)
         step([Duty(100)])
         rates.append(later_rate)
 
-    rates, step = [], assent.Steps(sqlite.connect).saga_step(compensate=release)(hold)
-    with stacks.expect_report(report, "has computed its field cents anew", caplog):
-        assent.testing.check_steps(act, lambda: sqlite.run("select id from account"))
+    rates, step = [2], declare_step(sqlite, list[Duty])
+    run_trial(caplog, sqlite, strict, act, finding, "cancel")
 
 
-@pytest.mark.parametrize("fields, report", [
-    ({"count": (int, 1), "note": (str, "")}, ""), ({}, ""), ({"quantity": (int, 1)}, "logged"),
-    ({"quantity": (int, 1), "note": (str, "")}, "logged"),
-    ({"quantity": (int, pydantic.Field(1, validation_alias=pydantic.AliasChoices("quantity", "count"))), "note": (str, "")}, "")])
+@for_settings
+@pytest.mark.parametrize("fields, is_lost", [
+    ({"count": (int, 1), "note": (str, "")}, False), ({}, False), ({"quantity": (int, 1)}, True),
+    ({"quantity": (int, 1), "note": (str, "")}, True),
+    ({"quantity": (int, pydantic.Field(1, validation_alias=pydantic.AliasChoices("quantity", "count"))), "note": (str, "")},
+     False)])
 @pytest.mark.parametrize("is_nested", [False, True])
-def test_a_renamed_field_of_a_model_is_reported(caplog, fields, report, is_nested):
+def test_a_renamed_field_of_a_model(sqlite, caplog, strict, fields, is_lost, is_nested):
     def declare(fields):
         line = pydantic.create_model("Line", item=(str, "book"), **fields)
         return pydantic.create_model("Order", lines=(list[line], ...)) if is_nested else line
 
-    old = declare({"count": (int, 1)})
-    stored = _values.store(old(lines=[{"count": 3}]) if is_nested else old(count=3), [old])
-    with stacks.expect_report(report, "gets the default of Line", caplog):
-        _values.load(stored, declare(fields))
+    def call_and_deploy():
+        step(old(lines=[{"count": 3}]) if is_nested else old(count=3))
+        step._assent_step.callbacks["cancel"].types["value"] = declare(fields)
+
+    step = declare_step(sqlite, old := declare({"count": (int, 1)}))
+    run_trial(caplog, sqlite, strict, call_and_deploy, "gets the default of Line" * is_lost, "cancel")
 
 
 def test_two_types_may_have_the_same_name():
@@ -317,11 +349,33 @@ def test_two_types_may_have_the_same_name():
         _values.check_names(values[1], _values.store_names(values[0])[_values.NAMES])
 
 
-def test_a_text_with_its_own_form_is_logged(caplog):
-    class Plate(str):
-        def __str__(self):
-            return self.upper()
+@for_settings
+@pytest.mark.parametrize("kind, takes_result, is_value", [
+    (bool, True, True), (bool | None, True, True), (bool, False, False), (inspect.Signature.empty, True, False),
+    (typing.Any, True, False), (int, True, False)])
+def test_false_is_a_result_only_if_it_is_declared_and_taken(sqlite, caplog, strict, kind, takes_result, is_value):
+    def subscribe(connection, name: str) -> kind:
+        connection.execute("insert into account values ('attempt', 0)")
+        return bool(connection.execute("insert or ignore into account values (?, 0)", [name]).rowcount)
 
-    for text, report in ("A", ""), ("a", "logged"):
-        with stacks.expect_report(report, "without its own text", caplog):
-            assert _values.store(Plate(text), [str]) == text
+    def unsubscribe(connection, name: str, result):
+        results.append(result)
+        connection.execute("delete from account where id = 'attempt' or (id = ? and ?)", [name, result])
+
+    sqlite.run("insert into account values ('alice', 0)")
+    results, compensate = [], unsubscribe if takes_result else lambda _: None
+    step = assent.Steps(sqlite.connect).saga_step(compensate=compensate)(subscribe)
+    with contextlib.nullcontext() if is_value else pytest.raises(assent.Error, match="returned False"):
+        run_trial(caplog, sqlite, strict, lambda: results.append(step("alice")), op="cancel")
+    assert repr(results) == repr([False, False] * is_value) and sqlite.run("select id from account") == [("alice",)]
+
+
+def test_false_fails_a_callback_that_declares_it(sqlite, caplog):
+    def release(connection, result: bool) -> bool:
+        return False
+
+    def hold(connection) -> bool:
+        return False
+
+    with pytest.raises(assent.Error, match="release has returned False"):
+        run_trial(caplog, sqlite, False, assent.Steps(sqlite.connect).saga_step(compensate=release)(hold), op="cancel")

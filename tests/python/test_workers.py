@@ -4,28 +4,22 @@ import concurrent.futures
 import contextlib
 import contextvars
 import dataclasses
-import gc
-import multiprocessing.pool
-import operator
 import queue
 import threading
 
 import fastapi
 import httpx
 import pytest
-import stacks
 import test_steps
+from processes import until
 from test_frameworks import serve_asgi
 from test_propagation import KEY, create_http
-from test_steps import for_kinds
+from test_steps import expect_finding, for_kinds
 
 import assent
 import assent.fastapi
-from assent._base.blocking import run
-from assent._steps.checks import Trial
 
 client, shop = test_steps.client, test_steps.shop
-OUTLIVES = "is still running after its end"
 
 
 @pytest.fixture(autouse=True)
@@ -36,7 +30,7 @@ def start_service(shop):
 
 @for_kinds(["fastapi-asyncpg-postgresql"])
 @pytest.mark.parametrize("fails", [False, True])
-def test_a_task_that_serves_the_orders_of_a_queue_is_reported(shop, caplog, fails):
+def test_a_task_cannot_serve_later_orders_in_the_transaction_of_the_first(shop, fails):
     async def work(jobs):
         while True:
             done = await jobs.get()
@@ -52,7 +46,7 @@ def test_a_task_that_serves_the_orders_of_a_queue_is_reported(shop, caplog, fail
 
     async def run_orders():
         jobs = asyncio.Queue()
-        with stacks.expect_report("logged", OUTLIVES, caplog), contextlib.suppress(KeyError):
+        with contextlib.suppress(KeyError):
             async with shop.client.transaction(wait=90):
                 worker = asyncio.create_task(work(jobs))
                 await contextvars.Context().run(asyncio.create_task, order(jobs))
@@ -63,40 +57,27 @@ def test_a_task_that_serves_the_orders_of_a_queue_is_reported(shop, caplog, fail
         worker.cancel()
 
     asyncio.run(run_orders())
+    until(lambda: shop.read() == (100 if fails else 101), "the first order has ended")
 
 
 @for_kinds(["fastapi-psycopg-postgresql"])
-@pytest.mark.parametrize("report", ["logged", ""])
-def test_a_thread_that_serves_the_orders_of_a_queue_is_reported(shop, client, caplog, report):
-    def work():
-        while jobs.get():
-            shop.saga(1, account=shop.account)
-            done.set()
-
-    jobs, done = queue.Queue(), threading.Event()
-    with stacks.expect_report(report, OUTLIVES, caplog), client.transaction():
-        (worker := threading.Thread(target=contextvars.copy_context().run, args=[work], daemon=True)).start()
-        jobs.put(True)
-        assert done.wait(120)
-        if not report:
-            jobs.put(False)
-            worker.join()
-    jobs.put(False)
-
-
-@for_kinds(["fastapi-psycopg-postgresql"])
-def test_a_thread_that_runs_each_job_in_its_context_is_not_reported(shop, client, caplog):
+@pytest.mark.parametrize("strict", [False, "all"])
+def test_a_thread_may_run_each_job_in_its_context(shop, client, caplog, strict):
     def work():
         while job := jobs.get():
             job.run(shop.saga, 1, account=shop.account)
-            done.set()
+            done.release()
 
-    jobs, done = queue.Queue(), threading.Event()
-    threading.Thread(target=contextvars.copy_context().run, args=[work], daemon=True).start()
-    with stacks.expect_report("", OUTLIVES, caplog), client.transaction():
-        jobs.put(contextvars.copy_context())
-        assert done.wait(120)
+    jobs, done = queue.Queue(), threading.Semaphore(0)
+    worker = threading.Thread(target=work, daemon=True)
+    for _ in range(2):
+        with expect_finding(caplog, ""), client.transaction(strict=strict):
+            if not worker.is_alive():
+                worker.start()
+            jobs.put(contextvars.copy_context())
+            assert done.acquire(timeout=120)
     jobs.put(None)
+    assert shop.read() == 102
 
 
 @for_kinds(["fastapi-psycopg-postgresql"])
@@ -108,12 +89,12 @@ def test_a_job_of_a_pool_raises_its_frozen_exception(client):
     def decline():
         raise Declined(1)
 
-    with client.transaction(), concurrent.futures.ThreadPoolExecutor(1) as pool:
+    with client.transaction(strict="all"), concurrent.futures.ThreadPoolExecutor(1) as pool:
         assert type(pool.submit(decline).exception()) is Declined
 
 
 @for_kinds(["fastapi-psycopg-postgresql", "fastapi-asyncpg-postgresql"])
-def test_the_tasks_and_threads_of_a_framework_are_no_workers(shop, assent_node, caplog):
+def test_the_tasks_and_threads_of_a_framework_may_call_steps(shop, assent_node, caplog):
     async def call_steps():
         await asyncio.gather(shop.call(shop.saga, 1)) if shop.is_async else await asyncio.to_thread(call_step)
         await shop.call(shop.saga, 1)
@@ -131,61 +112,19 @@ def test_the_tasks_and_threads_of_a_framework_are_no_workers(shop, assent_node, 
 
     (app := fastapi.FastAPI()).post("/")(call_steps if shop.is_async else call_step)
     app.middleware("http")(surround)
-    with stacks.expect_report("", OUTLIVES, caplog):
+    with expect_finding(caplog, ""):
         asyncio.run(send())
     assert shop.read() > 100
 
 
 @for_kinds(["fastapi-psycopg-postgresql"])
-def test_the_task_of_a_request_that_joins_in_another_thread_is_no_worker(shop, client, caplog):
+def test_the_task_of_a_request_that_joins_in_another_thread_may_call_a_step(shop, client, caplog):
     async def call_step():
         shop.saga(1, account=shop.account)
 
     (app := fastapi.FastAPI()).post("/")(call_step)
     app.add_middleware(assent.fastapi.JoinMiddleware, steps=shop.steps, client=client, key=KEY)
     with serve_asgi(app) as url, create_http(url) as http:
-        with stacks.expect_report("", OUTLIVES, caplog), client.transaction():
+        with expect_finding(caplog, ""), client.transaction():
             http.post("/")
-
-
-def decline():
-    raise KeyError
-
-
-@for_kinds(["fastapi-psycopg-postgresql"])
-@pytest.mark.parametrize("job, read, report", [
-    (decline, None, "logged"), (decline, "result", ""), (decline, "exception", ""), (decline, "outside", ""), (int, None, "")])
-def test_a_failed_job_of_a_compensation_is_reported_unless_its_error_is_read(sqlite, caplog, job, read, report):
-    def refund(_):
-        with concurrent.futures.ThreadPoolExecutor(1) as pool, contextlib.suppress(KeyError):
-            with assent.outside() if read == "outside" else contextlib.nullcontext():
-                future = pool.submit(job)
-            getattr(future, read or "done", int)()
-
-    step = assent.Steps(sqlite.connect).saga_step(compensate=refund, name="pay")(lambda _: None)
-    run((trial := Trial()).run(step))
-    with stacks.expect_report(report, "nothing has read its KeyError", caplog):
-        run(trial.finish("cancel"))
-        gc.collect()
-
-
-@for_kinds(["fastapi-psycopg-postgresql"])
-@pytest.mark.parametrize("create", [multiprocessing.pool.ThreadPool, multiprocessing.get_context("fork").Pool])
-def test_a_failed_job_in_a_pool_of_multiprocessing_is_reported_unless_its_error_is_read(sqlite, caplog, create):
-    def refund(_):
-        with contextlib.suppress(TypeError):
-            submit()
-
-    step, job = assent.Steps(sqlite.connect).saga_step(compensate=refund, name="pay")(lambda _: None), operator.neg
-    for submit, report in [
-            (lambda: pool.apply_async(job, ["a"]), "logged"), (lambda: pool.apply_async(job, [1]), ""),
-            (lambda: pool.map_async(job, [1, "a"]), "logged"), (lambda: pool.imap(job, [1, "a"]), "logged"),
-            (lambda: pool.imap_unordered(job, [1, "a"], 2), "logged"), (lambda: pool.imap(job, [1]), ""),
-            (lambda: pool.apply(job, ["a"]), ""), (lambda: list(pool.imap(job, "ab")), ""),
-            (lambda: pool.apply_async(job, ["a"], error_callback=id), ""),
-            (lambda: (result := pool.apply_async(job, ["a"])).wait(90) or result.successful(), "")]:
-        run((trial := Trial()).run(step))
-        with stacks.expect_report(report, "nothing has read its TypeError", caplog), create(1) as pool:
-            run(trial.finish("cancel"))
-            pool.close()
-            pool.join()
+    assert shop.read() == 101
