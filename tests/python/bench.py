@@ -25,6 +25,7 @@ ACCOUNTS = 1000
 # Each group has a reference and a candidate, as a library and a workload.
 GROUPS = {"tcc": [("new", "handwritten TCC"), ("new", "TCC steps")],
           "hot": [("new", "hot row, joined XA"), ("new", "hot row, saga step")],
+          "step": [("base", "TCC steps"), ("new", "TCC steps")],
           "guard": [("base", "guarded call"), ("new", "guarded call")],
           "locked": [("base", "guarded ORM, locked"), ("new", "guarded ORM, locked")],
           "unlocked": [("base", "guarded ORM, unlocked"), ("new", "guarded ORM, unlocked")],

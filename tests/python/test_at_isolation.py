@@ -44,10 +44,11 @@ def test_a_parent_reports_that_a_nested_rollback_is_stuck(assent_client, bank, m
 
 
 @pytest.mark.parametrize("index", [0, 1])
-@pytest.mark.parametrize("mode, writes, report", [("AT", False, "logged"), ("AT", True, ""), ("XA", False, "")])
-def test_a_lock_without_a_write_is_logged(assent_client, bank, caplog, index, mode, writes, report):
+@pytest.mark.parametrize("mode, writes, report", [("AT", False, "refused"), ("AT", True, ""), ("XA", False, "")])
+def test_pedantic_refuses_a_lock_without_a_write(assent_client, bank, caplog, index, mode, writes, report):
     locking, other = bank.connections[index], bank.connections[1 - index]
-    with stacks.expect_report(report, "locks rows of account", caplog), assent_client.transaction(mode, wait=90) as tx:
+    block = assent_client.transaction(mode, strict="pedantic", wait=90)
+    with stacks.expect_report(report, "locks rows of account", caplog), block as tx:
         for server, connection in zip(bank.servers, bank.connections):
             tx.join(server.name, connection)
         execute(locking, f"select balance from account where id = '{bank.account}' for update")
@@ -55,8 +56,8 @@ def test_a_lock_without_a_write_is_logged(assent_client, bank, caplog, index, mo
             execute(connection, bank.sql(1))
 
 
-@pytest.mark.parametrize("mode, report", [("AT", "logged"), ("XA", "")])
-def test_a_version_counter_is_logged(assent_client, bank, caplog, mode, report):
+@pytest.mark.parametrize("mode, report", [("AT", "refused"), ("XA", "")])
+def test_pedantic_refuses_a_version_counter(assent_client, bank, caplog, mode, report):
     class Base(orm.DeclarativeBase):
         pass
 
@@ -70,6 +71,6 @@ def test_a_version_counter_is_logged(assent_client, bank, caplog, mode, report):
     engine = sqlalchemy.create_engine(server.url, poolclass=sqlalchemy.NullPool)
     binds = {Account: (server.name, engine)}
     with stacks.expect_report(report, "increments the version of Account", caplog):
-        with assent.sqlalchemy.begin(assent_client.transaction(mode, wait=90), binds) as session:
+        with assent.sqlalchemy.begin(assent_client.transaction(mode, strict="pedantic", wait=90), binds) as session:
             session.get(Account, bank.account).id += "x"
-    assert server.balance(bank.account + "x") == 101
+    assert server.balance(bank.account + "x" * (not report)) == 100 + (not report)

@@ -5,7 +5,6 @@ import contextlib
 import dataclasses
 import datetime
 import enum
-import gc
 import hashlib
 import json
 import os
@@ -21,11 +20,7 @@ import httpx
 import pydantic
 import pytest
 import servers
-import sqlalchemy
 from processes import free_ports, until
-from sqlalchemy import orm
-from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
-from stacks import Account, expect_report
 
 import assent
 from assent import Branch, Step
@@ -92,9 +87,9 @@ def test_a_refused_saga_is_compensated(assent_client, service):
     assert service.list_calls() == ["action 01", "compensate 01"]
 
 
-@pytest.mark.parametrize("wait, report", [(0, ""), (0.05, "logged")])
-def test_waiting_ends_with_the_current_state(assent_client, caplog, wait, report):
-    with servers.serve(lambda request: (425, b"")) as url, expect_report(report, "`wait` has ended before", caplog):
+@pytest.mark.parametrize("wait", [0, 0.05])
+def test_waiting_ends_with_the_current_state(assent_client, wait):
+    with servers.serve(lambda request: (425, b"")) as url:
         state = assent_client.saga([Step(url)], wait=wait)
         assert state.status == "RUNNING"
         assent_client.request("POST", "transaction/rollback", {"xid": state.xid})
@@ -182,107 +177,10 @@ def test_the_query_decides_a_message_that_was_not_submitted(assent_client, proxy
     assert len(service.calls) == 1
 
 
-def test_a_payload_that_changes_within_message_on_commit_is_logged(assent_client, service, caplog):
-    for later, report in (1, ""), (2, "logged"):
-        with expect_report(report, "a payload has changed", caplog), service.connect() as db:
-            with assent_client.message_on_commit(db, [Step(service.url, payload=(payload := [1]))], query_url=service.url):
-                payload[0] = later
-
-
-def test_steps_that_change_within_message_on_commit_are_logged(assent_client, service, caplog):
-    for kind, change, report in (list, len, ""), (iter, id, ""), (list, list.clear, "logged"), (
-            list, lambda steps: steps.append(Step(service.url)), "logged"):
-        with expect_report(report, "the list of steps has changed", caplog), service.connect() as db:
-            with assent_client.message_on_commit(db, steps := kind([Step(service.url)]), query_url=service.url):
-                change(steps)
-
-
-@pytest.mark.parametrize("path, use, report", [
-    ("/refuse", id, "logged"), ("/refuse", lambda state: state.xid, "logged"), ("/refuse", lambda state: state.status, ""),
-    ("/refuse", repr, ""), ("/refuse", lambda state: json.dumps(vars(state)), ""), ("/refuse", pickle.dumps, ""), ("/", id, "")])
-def test_a_rollback_that_nobody_reads_is_logged(assent_client, service, caplog, path, use, report):
-    gc.collect()
-    with expect_report(report, "has not read the State", caplog):
-        use(assent_client.saga([Step(service.url + path)], wait=60))
-        gc.collect()
-
-
-def test_a_rollback_may_be_read_from_another_state(assent_client, service, caplog):
-    with expect_report("", "has not read the State", caplog):
-        state = assent_client.saga([Step(f"{service.url}/refuse")], wait=60)
-        assert assent_client.state(state.xid).status == "ROLLED_BACK"
-        del state
-        gc.collect()
-
-
-def test_the_truth_of_a_rolled_back_state_is_logged(assent_client, caplog):
-    for status, report in ("COMMITTED", ""), ("RUNNING", ""), ("ROLLING_BACK", "logged"), ("ROLLED_BACK", "logged"):
-        with expect_report(report, "State is true", caplog):
-            assert assent.State("x", status)
-
-
-@pytest.mark.parametrize("work, end, report", [
-    ("read", "rollback", ""), ("write", "commit", ""), ("add", "commit", ""), ("committed", "rollback", ""),
-    ("outside", "rollback", ""), ("write", "rollback", "logged"), ("write", "close", "logged"), ("add", "close", "logged"),
-    ("add", "rollback", "logged"), ("duplicate", "commit", "logged"), ("deferred", "commit", "logged")])
-def test_a_message_that_outlives_the_writes_of_a_session_is_logged(assent_client, postgresql, caplog, work, end, report):
-    engine, account = sqlalchemy.create_engine(postgresql.url, poolclass=sqlalchemy.NullPool), secrets.token_hex(8)
-    postgresql.run(f"insert into account values ('{account}', 0)")
-    with expect_report(report, "stays although", caplog), orm.Session(engine) as session:
-        if work in ("add", "duplicate"):
-            session.add(Account(id=account + "+" * (work == "add"), balance=0))
-        elif work == "deferred":
-            session.execute(sqlalchemy.text("create temporary table pair (n int unique initially deferred)"))
-            session.execute(sqlalchemy.text("insert into pair values (1), (1)"))
-        else:
-            session.get(Account, account).balance += work != "read"
-            session.commit() if work == "committed" else session.flush()
-        with assent.outside() if work == "outside" else contextlib.nullcontext():
-            assent_client.message([Step("")])
-        with contextlib.suppress(sqlalchemy.exc.IntegrityError):
-            getattr(session, end)()
-
-
-@pytest.mark.parametrize("flushes", [False, True])
-@pytest.mark.parametrize("end, report", [("commit", ""), ("rollback", "logged")])
-def test_a_message_that_outlives_a_savepoint_is_logged(assent_client, postgresql, caplog, flushes, end, report):
-    engine = sqlalchemy.create_engine(postgresql.url, poolclass=sqlalchemy.NullPool)
-    with expect_report(report, "stays although", caplog), orm.Session(engine) as session, session.begin():
-        savepoint = session.begin_nested()
-        session.add(Account(id=secrets.token_hex(8), balance=0))
-        if flushes:
-            session.flush()
-        assent_client.message([Step("")])
-        getattr(savepoint, end)()
-
-
-def test_a_message_that_outlives_the_writes_of_an_async_session_is_logged(assent_node, postgresql, caplog):
-    async def send():
-        engine = create_async_engine(postgresql.url, poolclass=sqlalchemy.NullPool)
-        async with assent.AsyncClient(assent_node.url, timeout=90) as client, AsyncSession(engine) as session:
-            await session.execute(sqlalchemy.text("insert into account values ('outlived', 0)"))
-            await client.message([Step("")])
-
-    with expect_report("logged", "stays although", caplog):
-        asyncio.run(send())
-
-
-@pytest.mark.parametrize("fails", [False, True])
-def test_message_on_commit_within_other_work_is_logged(assent_client, service, postgresql, caplog, fails):
-    def send():
-        with service.connect() as db, assent_client.message_on_commit(db, [Step(service.url)], query_url=service.url):
-            pass
-        if fails:
-            raise KeyError
-
-    headers = {"Assent-Message-Id": secrets.token_hex(8)}
-    with expect_report("logged" * fails, "stays although the block", caplog), contextlib.suppress(KeyError):
-        with postgresql.connect() as other, assent.Guard(key=None).consume(other, headers, consumer="outer"):
-            send()
-    with expect_report("logged" * fails, "a message commits inside", caplog), contextlib.suppress(KeyError):
-        with sqlalchemy.create_engine(postgresql.url, poolclass=sqlalchemy.NullPool).begin() as other:
-            other.exec_driver_sql("insert into account values ('enclosing', 0)" if fails else "select 1")
-            send()
+def test_the_steps_of_message_on_commit_may_be_an_iterator(assent_client, service):
+    with service.connect() as db, assent_client.message_on_commit(db, iter([Step(service.url)]), query_url=service.url) as xid:
+        pass
+    assert assent_client.state(xid, wait=90).status == "COMMITTED"
 
 
 def test_locks(assent_client):

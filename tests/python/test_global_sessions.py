@@ -19,15 +19,15 @@ def test_a_commit_keeps_the_snapshot(assent_client, bank, caplog, index, level):
     server, query = bank.servers[index], sqlalchemy.select(Account.balance).filter_by(id=bank.account)
     binds = {Account: (server.name, create_engine(server, level))}
     for plan, is_stale in ("read commit lock read", True), ("read commit lock lock", False), ("lock read commit read", False):
-        with expect_report("logged" * (is_stale and level != "READ COMMITTED"), "keeps its snapshot", caplog):
-            with assent.sqlalchemy.begin(assent_client.transaction(strict="all"), binds) as session:
+        with expect_report("refused" * (is_stale and level != "READ COMMITTED"), "keeps its snapshot", caplog):
+            with assent.sqlalchemy.begin(assent_client.transaction(strict="pedantic"), binds) as session:
                 for verb in plan.split():
                     session.commit() if verb == "commit" else session.scalar(query if verb == "read" else query.with_for_update())
 
 
-def test_an_insert_after_a_lock_needs_no_new_snapshot(assent_client, bank, caplog):
+def test_an_insert_after_a_lock_needs_no_new_snapshot(assent_client, bank):
     binds = {Account: ("postgresql", create_engine(bank.servers[0]))}
-    with expect_report("", "snapshot", caplog), assent.sqlalchemy.begin(assent_client.transaction(), binds) as session:
+    with assent.sqlalchemy.begin(assent_client.transaction(strict="pedantic"), binds) as session:
         session.info["assent"].lock(bank.account)
         sql = f"insert into account select * from (values ('{secrets.token_hex(8)}', 0)) as given"
         session.execute(sqlalchemy.text(sql), bind_arguments={"mapper": Account})
@@ -41,7 +41,7 @@ def test_a_serialization_failure_cannot_be_repeated_within_the_branch(assent_cli
             session.get(Account, bank.account, with_for_update=True)
 
 
-@pytest.mark.parametrize("index, report", [(0, ""), (1, "logged")])
+@pytest.mark.parametrize("index, report", [(0, ""), (1, "refused")])
 def test_a_session_class_that_overrules_the_binds(assent_client, bank, caplog, index, report):
     class Session(orm.Session):
         def get_bind(self, *_, **__):
@@ -50,5 +50,5 @@ def test_a_session_class_that_overrules_the_binds(assent_client, bank, caplog, i
     pairs = [(server.name, create_engine(server)) for server in bank.servers]
     binds = {Account: pairs[0], sqlalchemy.Table("other", sqlalchemy.MetaData()): pairs[1]}
     with expect_report(report, "another database than `binds`", caplog):
-        with assent.sqlalchemy.begin(assent_client.transaction(), binds, Session) as session:
+        with assent.sqlalchemy.begin(assent_client.transaction(strict="pedantic"), binds, Session) as session:
             session.get(Account, bank.account)

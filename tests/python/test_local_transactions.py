@@ -1,4 +1,4 @@
-"""Which local transactions of a handler may become one without a warning, and what an error response does to them."""
+"""Which local transactions of a handler may become one under the diagnostics, and what an error response does to them."""
 import contextlib
 import secrets
 
@@ -12,7 +12,7 @@ from sqlalchemy import orm
 from stacks import Account, expect_report
 from test_joined_requests import SEVERAL
 from test_propagation import for_services
-from test_scope import READ, UPDATE
+from test_scope import UPDATE
 from test_strict_all import run_local
 
 import assent
@@ -53,7 +53,7 @@ def test_a_handler_may_reload_its_object_after_the_commit(caller, service, setti
 
 
 @for_services("django-wsgi", "django-asgi")
-def test_a_view_may_write_several_objects_without_atomic(caller, service, no_atomic_requests, monkeypatch, caplog):
+def test_a_view_may_write_several_objects_without_atomic(caller, service, no_atomic_requests, settings, monkeypatch, caplog):
     def create_club(alias):
         """As a ModelSerializer of Django REST framework does."""
         member = Member.objects.using(alias).get(id=caller.account)
@@ -67,72 +67,55 @@ def test_a_view_may_write_several_objects_without_atomic(caller, service, no_ato
     wrapper = django.db.ConnectionHandler({"default": connections.settings["joined"]})["default"]
     with contextlib.closing(wrapper), wrapper.schema_editor(atomic=False) as editor:
         editor.create_model(Club)
-    service.then = create_club
+    service.then, settings.strict = create_club, "all"
     try:
         for then, has_snapshot, report in [
                 (id, False, ""), (lambda alias: Club.objects.using(alias).all().delete(), False, ""),
-                (lambda alias: transaction.on_commit(int, alias), False, "logged"),
-                (run_sql(UPDATE.format(caller.account)), False, "logged"),
-                (lambda alias: run_sql("select abs(1)")(alias) or Club.objects.using(alias).create(), False, "logged"),
-                *[(id, True, "logged")] * (service.server.name != "postgresql")]:
+                (lambda alias: transaction.on_commit(int, alias), False, "refused"),
+                (run_sql(UPDATE.format(caller.account)), False, "refused"),
+                (lambda alias: run_sql("select abs(1)")(alias) or Club.objects.using(alias).create(), False, "refused"),
+                *[(id, True, "refused")] * (service.server.name != "postgresql")]:
             if has_snapshot:
                 monkeypatch.setitem(connections.settings["joined"], "OPTIONS", {"isolation_level": "repeatable read"})
             with expect_report(report, SEVERAL, caplog), caller.client.transaction(wait=90):
-                assert caller.http.post("/hook").status_code == 200
+                caller.http.post("/hook")
     finally:
         service.server.run("drop table club_members, club")
 
 
 @for_services("fastapi-psycopg")
-@pytest.mark.parametrize("balance, report", [(1, ""), (sqlalchemy.extract("day", sqlalchemy.func.now()), "logged")])
-def test_a_second_session_may_write_values_of_the_application(caller, service, caplog, balance, report):
+@pytest.mark.parametrize("balance, report", [(1, ""), (sqlalchemy.extract("day", sqlalchemy.func.now()), "refused")])
+def test_a_second_session_may_write_values_of_the_application(caller, service, settings, caplog, balance, report):
     def open_accounts(_):
         for value in 1, balance:
             with orm.Session(service.engine) as session, session.begin():
                 session.add(Account(id=secrets.token_hex(8), balance=value))
 
-    service.then = open_accounts
+    service.then, settings.strict = open_accounts, "all"
     with expect_report(report, SEVERAL, caplog), caller.client.transaction(wait=90):
         caller.http.post("/hook")
 
 
 @for_services("fastapi-psycopg", "django-wsgi")
-def test_a_refusal_that_undoes_a_commit_is_logged(caller, service, settings, no_atomic_requests, caplog):
-    def commit():
-        run_local(service, update)
-
-    def roll_back():
-        with contextlib.suppress(Exception):
-            run_local(service, update, "select missing")
-
+def test_an_error_response_undoes_a_commit_except_in_outside(caller, service, no_atomic_requests):
     def keep():
         with assent.outside(independent=True):
             service.server.run(update)
 
-    def leave_open():
-        sessions.append(session := orm.Session(service.engine))
-        session.execute(sqlalchemy.text(update))
-
-    update, sessions = UPDATE.format(caller.account), []
-    for work, status, settings.policy, settings.strict, report in [
-            (commit, 402, "warn", False, "logged"), (commit, 402, "refuse", "all", "logged"), (commit, 402, "allow", False, ""),
-            (commit, 500, "warn", False, ""), (roll_back, 402, "warn", False, ""), (keep, 402, "warn", False, ""),
-            (lambda: run_local(service, READ.format(caller.account)), 402, "warn", False, ""),
-            *[(leave_open, 402, "warn", False, "")] * bool(service.engine)]:
-        service.then = lambda _: work() or service.respond(status)
-        with expect_report(report, "has committed a write", caplog), pytest.raises(assent.Error, match=f"with {status}$"):
-            with caller.client.transaction(wait=90):
-                caller.http.post("/hook")
+    update = UPDATE.format(caller.account)
+    for work in lambda: run_local(service, update), keep:
+        service.then = lambda _: work() or service.respond(402)
+        with pytest.raises(assent.Error, match="with 402$"), caller.client.transaction(wait=90):
+            caller.http.post("/hook")
     assert service.server.balance(caller.account) == 101
 
 
 @for_services("django-wsgi")
-def test_set_rollback_is_not_the_cause_of_an_error_response(caller, service, caplog):
+def test_set_rollback_is_not_the_cause_of_an_error_response(caller, service):
     """Django REST framework calls it for each of its exceptions."""
     service.then = lambda alias: transaction.set_rollback(True, alias) or service.respond(status)
     status = 400
-    with expect_report("", "has committed a write", caplog):
-        caller.check_refusal("responded with 400$")
+    caller.check_refusal("responded with 400$")
     status = 404
     with caller.debit():
         assert caller.http.get("/hook").status_code == 404

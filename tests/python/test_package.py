@@ -82,8 +82,26 @@ def test_the_tutorials_participant_has_under_15_lines():
 
 @pytest.mark.parametrize("removal, module", [
     ("import sqlalchemy.orm; del sqlalchemy.orm.SessionTransaction._prepare_impl", "assent.sqlalchemy"),
-    ("import django.db.backends.utils as u; del u.CursorWrapper._execute", "assent.django"),
+    ("import django.db.backends.utils as u; del u.CursorWrapper.callproc", "assent.django"),
     ("import httpx; del httpx.Client._send_single_request", "assent.httpx")])
 def test_a_framework_without_an_expected_member_is_refused_on_import(removal, module):
     ended = subprocess.run([sys.executable, "-c", f"{removal}; import {module}"], capture_output=True, text=True)
     assert "ImportError: assent does not support" in ended.stderr
+
+
+def test_a_steps_annotations_may_be_imported_only_for_the_type_checker(tmp_path):
+    """Python 3.14 defers them without being asked, and evaluates them when a signature is read."""
+    program = "from __future__ import annotations" * (sys.version_info < (3, 14)) + """
+import typing, sqlalchemy, assent
+if typing.TYPE_CHECKING:
+    from shop import Receipt, Session
+
+def refund(session: Session, amount: int) -> None: ...
+
+@assent.Steps(sqlalchemy.create_engine("sqlite:///shop.db")).saga_step(compensate=refund, require_transaction=False)
+def debit(session: Session, amount: int) -> Receipt:
+    return session.scalar(sqlalchemy.select(amount))
+
+print(debit(3))
+"""
+    assert subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path, text=True, timeout=60) == "3\n"

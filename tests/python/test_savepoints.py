@@ -25,7 +25,6 @@ from test_stacks import admin, mysql_resource  # noqa: F401
 
 import assent
 import assent.sqlalchemy
-from assent._base import scope as _scope
 from assent._base.blocking import run
 
 STACKS = [stack for stack in stacks.list_stacks() if stack.server != "sqlite"]
@@ -213,13 +212,6 @@ def test_psycopg2s_other_cursors(run_test, mariadb, caplog):
     async def test(layer, caller):
         mariadb.run("insert into account values (%s, 0)", [caller.account])
         with contextlib.closing(mariadb.connect()) as other:
-            for factory, report in (OwnCursor, ""), (PlainCursor, "logged"):
-                _scope.call_stacks.clear()
-                with layer.handle.cursor(cursor_factory=factory), expect_report(report, "hides the statements", caplog):
-                    with caller.client.transaction(strict=True) as tx:
-                        tx.join("postgresql", layer.handle)
-                        tx.join("mariadb", other)
-                        layer.handle.cursor().execute("select 1")
             for cursor, work in [
                     (layer.handle.cursor(cursor_factory=OwnCursor), lambda: other.cursor().execute(caller.update)),
                     (layer.handle.cursor(cursor_factory=RealDictCursor), lambda: other.cursor().execute(caller.update)),
@@ -303,10 +295,8 @@ def test_a_functions_write_in_a_session_that_has_not_joined(run_test, stack, cap
 
 
 FIRST_BLOCK = """
-import sys, assent
-early = assent.Client(sys.argv[1])
-import sqlalchemy
-client = early if sys.argv[2] == "early" else assent.Client(sys.argv[1])
+import sys, assent, sqlalchemy
+client = assent.Client(sys.argv[1])
 with sqlalchemy.create_engine("sqlite://").begin() as connection:
     connection.exec_driver_sql("create table t (n int)")
     connection.exec_driver_sql("insert into t values (1)")
@@ -315,10 +305,9 @@ with sqlalchemy.create_engine("sqlite://").begin() as connection:
 """
 
 
-@pytest.mark.parametrize("order, status", [("early", 0), ("late", 1)])
-def test_a_transaction_around_the_first_block_of_a_process(assent_node, order, status):
-    ended = subprocess.run([sys.executable, "-c", FIRST_BLOCK, assent_node.url, order], capture_output=True, text=True)
-    assert ended.returncode == status and "begins inside a transaction of SQLAlchemy" in ended.stderr
+def test_a_transaction_around_the_first_block_of_a_process(assent_node):
+    ended = subprocess.run([sys.executable, "-c", FIRST_BLOCK, assent_node.url], capture_output=True, text=True)
+    assert ended.returncode == 1 and "begins inside a transaction of SQLAlchemy" in ended.stderr
 
 
 @pytest.mark.parametrize("stack", SESSIONS, ids=str)
@@ -364,10 +353,10 @@ def test_a_savepoint_around_an_unflushed_change_of_another_session(run_test, mar
     async def test(layer, caller):
         await (other := stacks.Session("pymysql", mariadb)).open()
         mariadb.run("insert into account values (%s, 0)", [caller.account])
-        for covered, report, growth in ([layer], "logged", 2), ([layer, other], "", 1), ([other, layer], "", 1):
+        for covered, report, growth in ([layer], "refused", 0), ([layer, other], "", 1), ([other, layer], "", 1):
             before = mariadb.balance(caller.account)
             async with caller.expect(report, "an object of another session", caplog, 0):
-                with caller.client.transaction(strict="all") as tx:
+                with caller.client.transaction(strict="pedantic") as tx:
                     tx.join("postgresql", layer.handle)
                     tx.join("mariadb", other.handle)
                     row = other.handle.get(Account, caller.account)
@@ -384,18 +373,6 @@ def test_a_savepoint_around_an_unflushed_change_of_another_session(run_test, mar
     run_test(test)
 
 
-@pytest.mark.parametrize("stack", [Stack(stacks.Session, "psycopg2", "postgresql")], ids=str)
-def test_a_write_through_a_connection_of_the_pool(run_test, caplog):
-    async def test(layer, caller):
-        for sql, report, growth in ("select 1", "", 0), (caller.update, "logged", 1):
-            async with caller.expect(report, "a driver's connection that is not part of it", caplog, growth):
-                with caller.client.transaction(strict="all"), contextlib.closing(layer.engine.pool.connect()) as connection:
-                    connection.cursor().execute(sql)
-                    connection.commit()
-
-    run_test(test)
-
-
 @pytest.mark.parametrize("stack", SESSIONS[1:], ids=str)
 def test_a_block_may_borrow_an_asynchronous_raw_connection(run_test):
     async def test(layer, caller):
@@ -403,25 +380,6 @@ def test_a_block_may_borrow_an_asynchronous_raw_connection(run_test):
             connection = await layer.engine.raw_connection()
             assert layer.engine.pool.checkedout() == 1
             await sqlalchemy.util.greenlet_spawn(connection.close)
-
-    run_test(test)
-
-
-@pytest.mark.parametrize("stack", SESSIONS[1:], ids=str)
-def test_a_task_that_changes_a_session_after_its_block(run_test, stack, caplog):
-    async def test(layer, caller):
-        async def change(amount):
-            await has_ended.wait()
-            (await layer.handle.get(Account, caller.account)).balance += amount
-
-        for amount, report in (1, "logged"), (0, ""):
-            async with caller.expect(report, "after its block had ended", caplog, 0):
-                async with caller.client.transaction() as tx:
-                    await tx.join(stack.server, layer.handle)
-                    has_ended, task = asyncio.Event(), asyncio.create_task(change(amount))
-                has_ended.set()
-                await task
-                await layer.handle.close()
 
     run_test(test)
 
@@ -460,12 +418,12 @@ def test_a_session_that_is_never_committed(run_test, stack, caplog):
 
 @pytest.mark.parametrize("path", ["/request", "/step"])
 @pytest.mark.parametrize("way, report", [
-    ("duplicate", "logged"), ("pending", "logged"), ("read", ""), ("retry", ""), ("raise", "")])
+    ("duplicate", "refused"), ("pending", "refused"), ("read", ""), ("retry", ""), ("raise", "")])
 def test_a_session_that_begins_after_a_call_and_rolls_back(assent_node, resources, caplog, path, way, report):
     caller = Caller(SESSIONS[0], resources[0], assent_node.url)
     binds = {Account: (caller.server.name, sqlalchemy.create_engine(caller.server.url, poolclass=sqlalchemy.NullPool))}
     with caller.client, expect_report(report, "commits nevertheless", caplog), contextlib.suppress(KeyError):
-        with assent.sqlalchemy.begin(caller.client.transaction(strict="all"), binds) as session:
+        with assent.sqlalchemy.begin(caller.client.transaction(strict="pedantic"), binds) as session:
             caller.http.post(path)
             session.get(Account, "") if way == "read" else session.add(Account(id=caller.account, balance=0))
             with contextlib.suppress(sqlalchemy.exc.IntegrityError):

@@ -2,16 +2,18 @@
 
 Each row compares what has stayed in the other database with what the library reports.
 """
+import asyncio
 import concurrent.futures
 import contextlib
 import contextvars
 import io
 import logging
-import multiprocessing
 import secrets
 import sqlite3
 import threading
 
+import django.test
+import django.urls
 import psycopg2
 import pytest
 import sqlalchemy
@@ -19,10 +21,13 @@ import stacks
 from django.core.cache.backends.db import DatabaseCache
 from django.db import connections, router, transaction
 from django.db.models import F
+from sqlalchemy import orm
+from sqlalchemy.ext.asyncio import AsyncSession
 from stacks import Stack, enter, resolve
 from test_guard import make_request
 
 import assent
+import assent.django
 from assent._base.blocking import run
 from assent._base.scope import warn_once
 
@@ -276,7 +281,7 @@ def test_copy_is_a_write(run_test, stack, is_debug):
 @pytest.mark.parametrize("way", stacks.Workers.WAYS)
 @pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.driver in ("psycopg", "pymysql")
                                    and stack.layer in (stacks.Django, stacks.Session)], ids=str)
-def test_a_thread_of_the_block_is_watched(run_test, stack, way):
+def test_only_the_diagnostics_watch_a_thread_without_the_context(run_test, stack, way):
     async def test(layer, blocks, account, read_balance):
         def write(context=contextlib.nullcontext):
             with contextlib.suppress(assent.Error), context():
@@ -287,9 +292,9 @@ def test_a_thread_of_the_block_is_watched(run_test, stack, way):
             workers.run(way, lambda: write(*arguments))
 
         with stacks.Workers() as workers:
-            assert (await blocks.transaction(start), await blocks.guard(start), read_balance()) == ("flagged", "logged", 2)
-            assert await blocks.strict_transaction(lambda: start(assent.outside)) == "own"
-            with pytest.raises(assent.Error, match="a thread's write"), blocks.client.transaction(strict=True):
+            assert (await blocks.strict_transaction(start), await blocks.guard(start), read_balance()) == ("own", "own", 2)
+            assert await blocks.transaction(lambda: start(assent.outside), strict="all") == "own"
+            with pytest.raises(assent.Error, match="a thread's write"), blocks.client.transaction(strict="all"):
                 await start()
             await start()
         assert read_balance() == 4
@@ -299,15 +304,17 @@ def test_a_thread_of_the_block_is_watched(run_test, stack, way):
 
 @pytest.mark.parametrize("closes", [False, True])
 @pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.layer is stacks.Django], ids=str)
-def test_a_threads_write_that_returns_rows_is_flagged(run_test, stack, closes):
+def test_the_write_of_a_thread_with_the_context_is_flagged_if_it_returns_rows(run_test, stack, closes):
     async def test(layer, blocks, account, read_balance):
         def write():
-            run(run_alone(layer, WRITES["update" if stack.server == "sqlite" else "function"].format(account)))
+            # MySQL's counts reveal a function's write only at the thread's next statement, or when it closes.
+            has_function = stack.server == "postgresql" or (closes and stack.server != "sqlite")
+            run(run_alone(layer, WRITES["function" if has_function else "update"].format(account)))
             if closes:
                 connections.close_all()
 
         async def start():
-            pool.submit(write).result()
+            pool.submit(contextvars.copy_context().run, write).result()
 
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
             outcome = await blocks.transaction(start)
@@ -331,9 +338,9 @@ def test_work_that_outlives_a_failed_block_is_refused_or_logged(run_test, stack,
             return timer.join
 
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            for start in (use_timer, lambda: pool.submit(write).result,
-                          lambda: pool.submit(contextvars.copy_context().run, write).result):  # as a task
-                for fails, is_strict, growth in (True, True, 0), (True, False, 1), (False, True, 1):
+            for start, strict in [(use_timer, "all"), (lambda: pool.submit(write).result, "all"),
+                                  (lambda: pool.submit(contextvars.copy_context().run, write).result, True)]:  # as a task
+                for fails, is_strict, growth in (True, strict, 0), *[(True, False, 1)] * (strict is True), (False, strict, 1):
                     ended, before = threading.Event(), read_balance()
                     warn_once.cache_clear()
                     caplog.clear()
@@ -512,41 +519,6 @@ def test_without_the_clusters_flag_a_note_reports_the_write(proxy, sqlite):
     engine.dispose()
 
 
-def run_and_collect_warnings(url, sql):
-    logging.getLogger("assent").addHandler(logging.StreamHandler(log := io.StringIO()))
-    with sqlalchemy.create_engine(url, poolclass=sqlalchemy.NullPool).begin() as connection:
-        connection.exec_driver_sql(sql)
-    return log.getvalue()
-
-
-def test_a_write_by_the_process_of_a_pool_is_logged(postgresql, assent_node):
-    postgresql.run(f"insert into account values ('{(account := secrets.token_hex(8))}', 0)")
-    url, context = stacks.Connection("psycopg", postgresql).create_engine().url, multiprocessing.get_context("spawn")
-    with (assent.Client(assent_node.url, timeout=90) as client, context.Pool(1) as pool,
-          concurrent.futures.ProcessPoolExecutor(1, context) as executor):
-        for call in pool.apply, lambda function, arguments: executor.submit(function, *arguments).result():
-            for sql, declare, is_logged in [(READ, contextlib.nullcontext, False), (UPDATE, assent.outside, False),
-                                            (UPDATE, contextlib.nullcontext, True)]:
-                with client.transaction(strict="all", timeout_ms=600_000), declare():
-                    assert ("a pool's process" in call(run_and_collect_warnings, (url, sql.format(account)))) == is_logged
-    assert postgresql.balance(account) == 4
-
-
-@pytest.mark.parametrize("fails, report", [(True, "logged"), (False, "")])
-def test_a_write_of_a_thread_on_the_connection_of_a_failed_block_is_logged(postgresql, caplog, fails, report):
-    postgresql.run(f"insert into account values ('{(account := secrets.token_hex(8))}', 0)")
-    with contextlib.closing(postgresql.connect()) as connection, concurrent.futures.ThreadPoolExecutor(1) as pool:
-        connection.autocommit, ended = True, threading.Event()
-        with contextlib.suppress(KeyError), assent.Guard(key=None).enter(connection, make_request("action", account)):
-            late = pool.submit(lambda: ended.wait(60) and connection.execute(UPDATE.format(account)))
-            if fails:
-                raise KeyError
-        with stacks.expect_report(report, "after that has failed", caplog):
-            ended.set()
-            late.result()
-    assert postgresql.balance(account) == 1
-
-
 @pytest.mark.parametrize("form", ["statement", "script", "committing script", "batch"])
 def test_a_batch_that_fails_in_autocommit_is_flagged(assent_client, postgresql, form):
     is_partial = form in ("committing script", "batch")
@@ -582,16 +554,105 @@ def test_a_write_to_a_foreign_table_is_refused(assent_client, postgresql):
         postgresql.run("drop extension postgres_fdw cascade")
 
 
-@pytest.mark.parametrize("is_strict", [False, True])
-def test_a_failed_transaction_that_its_handler_cannot_see_is_reported(assent_client, caplog, is_strict):
-    for enter_block, report in (contextvars.copy_context().run, "logged"), (lambda method: method(), ""):
-        with stacks.expect_report(report, "synchronous dependency", caplog):
-            tx = enter_block((block := assent_client.transaction(strict=is_strict)).__enter__)
-            assert not block.__exit__(KeyError, KeyError(), None) and tx.state.status in ("ROLLING_BACK", "ROLLED_BACK")
-
-
 def test_a_failed_flush_does_not_hide_that_a_handler_has_missed_its_transaction(assent_client, monkeypatch):
     tx = contextvars.copy_context().run((block := assent_client.transaction(strict=True)).__enter__)
     monkeypatch.setattr(tx, "_flush", lambda _: 1 / 0)
     with pytest.raises(assent.Error, match="synchronous dependency"):
         block.__exit__(None, None, None)
+
+
+def test_the_commit_of_an_engines_raw_connection_is_a_write(assent_client, sqlite):
+    engine = stacks.Connection("sqlite3", sqlite).create_engine()
+    with pytest.raises(assent.Error, match="outside"):
+        with assent_client.transaction(strict=True), contextlib.closing(engine.raw_connection()) as raw:
+            raw.cursor().execute("insert into account values ('raw', 0)")
+            raw.commit()
+    engine.dispose()
+    assert sqlite.run("select id from account where id = 'raw'") == []
+
+
+@pytest.mark.parametrize("deletes", [False, True])
+def test_a_change_in_a_session_that_has_begun_before_the_block_is_not_lost_silently(assent_client, sqlite, deletes):
+    sqlite.run(f"insert into account values ('{(key := secrets.token_hex(8))}', 0)")
+    with orm.Session(engine := stacks.Connection("sqlite3", sqlite).create_engine()) as session:
+        account = session.get(stacks.Account, key)
+        with pytest.raises(assent.Error, match="uncommitted changes"), assent_client.transaction(strict=True):
+            session.delete(account) if deletes else setattr(account, "balance", 1)
+    engine.dispose()
+
+
+def test_an_exception_may_close_an_asynchronous_session_with_changes(assent_node, postgresql):
+    async def add(fails):
+        async with assent.AsyncClient(assent_node.url, timeout=90) as client, client.transaction(strict=True):
+            with contextlib.suppress(KeyError):
+                async with AsyncSession(engine) as session:
+                    session.add(stacks.Account(id="closed", balance=0))
+                    if fails:
+                        raise KeyError
+
+    engine = stacks.Connection("asyncpg", postgresql).create_engine()
+    asyncio.run(add(fails=True))
+    with pytest.raises(assent.Error, match="a session was closed"):
+        asyncio.run(add(fails=False))
+
+
+@pytest.mark.parametrize("stack", [stack for stack in FOREIGN if stack.layer is Atomic], ids=str)
+def test_a_write_that_django_has_rolled_back_is_not_flagged(run_test, stack):
+    async def test(layer, blocks, account, read_balance):
+        async def write_and_read():
+            with contextlib.suppress(KeyError), transaction.atomic("bank"):
+                await layer.execute(UPDATE.format(account))
+                raise KeyError
+            await run_alone(layer, READ.format(account))
+
+        assert (await blocks.transaction(write_and_read), read_balance()) == ("own", 0)
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("stack", FOREIGN[:1], ids=str)
+def test_django_cannot_reconnect_inside_a_block(run_test, stack):
+    async def test(layer, blocks, account, read_balance):
+        (guard := assent.Guard(key=None)).create_table("bank")
+        with pytest.raises(assent.Error, match="cannot reconnect"), guard.enter("bank", make_request("action", account, "5")):
+            connections["bank"].connect()
+            await layer.execute(UPDATE.format(account))
+        assert read_balance() == 0
+
+    run_test(test)
+
+
+@pytest.mark.parametrize("stack", FOREIGN[:1], ids=str)
+def test_a_bulk_update_cannot_overwrite_the_change_of_another_transaction(run_test, stack, postgresql, monkeypatch):
+    async def test(layer, blocks, account, read_balance):
+        @assent.django.participant
+        def view(request):
+            with guard.enter("bank", request):
+                row = stacks.DjangoAccount.objects.using("bank").get(id=account)
+                postgresql.run(UPDATE.format(account))
+                row.balance += 10
+                stacks.DjangoAccount.objects.using("bank").bulk_update([row], ["balance"])
+            return django.http.HttpResponse()
+
+        (guard := assent.Guard(key=None)).create_table("bank")
+        monkeypatch.setattr(django.conf.settings, "ROOT_URLCONF", (django.urls.path("", view),), raising=False)
+        client = django.test.Client(raise_request_exception=False)
+        assert (client.post("/", headers=make_request("action", account, "5").headers).status_code, read_balance()) == (500, 1)
+
+    run_test(test)
+
+
+def test_an_asynchronous_middleware_cannot_report_a_failed_block_as_done(sqlite, monkeypatch):
+    @assent.django.participant
+    def view(request):
+        with assent.Guard(key=None, strict=True).enter(sqlite.connect, request):
+            raise KeyError
+
+    async def respond_with_success(request):
+        await chain(request)
+        return django.http.HttpResponse()
+
+    monkeypatch.setattr(django.conf.settings, "ROOT_URLCONF", (django.urls.path("", view),), raising=False)
+    (client := django.test.AsyncClient(raise_request_exception=False)).handler.load_middleware(is_async=True)
+    chain, client.handler._middleware_chain = client.handler._middleware_chain, respond_with_success
+    assert asyncio.run(client.post("/", headers=make_request("action", secrets.token_hex(8), "5").headers)).status_code == 500

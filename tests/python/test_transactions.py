@@ -151,9 +151,9 @@ def test_ddl_in_a_branch_of_mariadb_names_its_cause(client, bank):
 
 
 @pytest.mark.parametrize("side", [0, 1])
-def test_a_lock_after_the_snapshot_is_logged(client, bank, caplog, side):
-    for suffix, report in (" for update", ""), ("", "logged" * side):
-        with stacks.expect_report(report, "take the lock first", caplog), client.transaction(strict="all") as tx:
+def test_pedantic_refuses_a_lock_after_the_snapshot(client, bank, caplog, side):
+    for suffix, report in (" for update", ""), ("", "refused" * side):
+        with stacks.expect_report(report, "take the lock first", caplog), client.transaction(strict="pedantic") as tx:
             tx.join(bank.servers[side].name, bank.connections[side])
             execute(bank.connections[side], f"select balance from account where id = '{bank.account}'{suffix}")
             tx.lock(f"{bank.account}{len(suffix)}")
@@ -164,7 +164,8 @@ def test_a_lock_after_the_snapshot_is_logged(client, bank, caplog, side):
     ("a lock; b read; b write; a write", 0, ""), ("b lock; a read; a write; b write", 1, ""),
     ("a write; b read; b write", 0, ""), ("a lock; a write; b write", 0, ""), ("a read; b read; a write; b write", 1, ""),
     ("a lock; b lock; a read; b read; a write; b write", 1, "reads and writes each of mariadb and postgresql"),
-    ("b share; a write", 1, "ends at the prepare"), ("b read; a lock; b read; b write", 0, "older than the lock")])
+    ("b share; a write", 1, "ends at the prepare|without writing that table"),
+    ("b read; a lock; b read; b write", 0, "older than the lock")])
 def test_a_lock_outlasts_the_work_that_it_protects(client, bank, caplog, monkeypatch, mode, statements, last, message):
     async def commit(local, original=assent._databases.local.Local.commit):
         committed.append(local.handle)
@@ -173,12 +174,14 @@ def test_a_lock_outlasts_the_work_that_it_protects(client, bank, caplog, monkeyp
     read, committed = f"select balance from account where id = '{bank.account}'", []
     sql = {"read": read, "lock": f"{read} for update", "share": f"{read} lock in share mode", "write": bank.sql(1)}
     monkeypatch.setattr(assent._databases.local.Local, "commit", commit)
-    with stacks.expect_report("logged" if message else "", message or "SELECT FOR UPDATE", caplog):
-        with client.transaction(mode, strict="all", wait=90) as tx:
-            for server, connection in zip(bank.servers, bank.connections):
-                tx.join(server.name, connection)
-            for statement in statements.split("; "):
-                execute(bank.connections["ab".index(statement[0])], sql[statement[2:]])
+    for strict in "pedantic", True:
+        committed.clear()
+        with stacks.expect_report("refused" * bool(message and strict == "pedantic"), message or "SELECT FOR UPDATE", caplog):
+            with client.transaction(mode, strict=strict, wait=90) as tx:
+                for server, connection in zip(bank.servers, bank.connections):
+                    tx.join(server.name, connection)
+                for statement in statements.split("; "):
+                    execute(bank.connections["ab".index(statement[0])], sql[statement[2:]])
     assert committed[1] is bank.connections[last]
 
 
@@ -188,12 +191,11 @@ def test_a_view_does_not_hide_an_old_snapshot(client, bank, caplog):
 
     server, connection = bank.servers[1], bank.connections[1]
     server.run("create or replace view balances as select * from account")
-    assent._diagnostics.unseen_writes.views.clear()
     engine = stacks.Connection("pymysql", server).create_engine()
     step = assent.Steps(engine, url="http://127.0.0.1:9", key="k" * 32).saga_step(compensate=credit)(credit)
     try:
-        for sql, report in ("select 1 from dual", ""), ("select * from balances", "logged"):
-            with stacks.expect_report(report, "had begun to read", caplog), client.transaction(strict="all") as tx:
+        for sql, report in ("select 1 from dual", ""), ("select * from balances", "refused"):
+            with stacks.expect_report(report, "had begun to read", caplog), client.transaction(strict="pedantic") as tx:
                 tx.join(server.name, connection)
                 execute(connection, "select * from balances")
                 step()
@@ -213,23 +215,24 @@ def test_the_snapshot_that_a_join_takes_at_postgresql(client, bank, caplog, leve
     connection.commit()
     step = assent.Steps(lambda: server.connect(), url="http://127.0.0.1:9", key="k" * 32).saga_step(compensate=credit)(credit)
     for work, sql, is_stale in (step, "select 1", False), (step, read, True), (lambda: tx.lock(bank.account), read, True):
-        with stacks.expect_report("logged" * (is_stale and level != "read committed"), "snapshot at its join", caplog):
-            with client.transaction(strict="all") as tx:
+        with stacks.expect_report("refused" * (is_stale and level != "read committed"), "snapshot at its join", caplog):
+            with client.transaction(strict="pedantic") as tx:
                 tx.join(server.name, connection)
                 work()
                 execute(connection, sql)
 
 
 @pytest.mark.parametrize("driver", ["asyncpg", "psycopg"])
-@pytest.mark.parametrize("level, report", [("READ COMMITTED", ""), ("REPEATABLE READ", "logged")])
+@pytest.mark.parametrize("level, report", [("READ COMMITTED", ""), ("REPEATABLE READ", "refused")])
 def test_the_snapshot_of_an_asynchronous_branch(assent_node, bank, caplog, driver, level, report):
     async def test():
         url = sqlalchemy.make_url(bank.servers[0].url).set(drivername=f"postgresql+{driver}")
         engine = stacks.create_async_engine(url, isolation_level=level, poolclass=sqlalchemy.NullPool)
-        async with assent.AsyncClient(assent_node.url) as client, engine.connect() as connection, client.transaction() as tx:
-            await tx.join("postgresql", connection)
-            await tx.lock(bank.account)
-            await connection.execute(sqlalchemy.text("select balance from account"))
+        async with assent.AsyncClient(assent_node.url) as client, engine.connect() as connection:
+            async with client.transaction(strict="pedantic") as tx:
+                await tx.join("postgresql", connection)
+                await tx.lock(bank.account)
+                await connection.execute(sqlalchemy.text("select balance from account"))
 
     with stacks.expect_report(report, "snapshot at its join", caplog):
         asyncio.run(test())
@@ -392,9 +395,9 @@ def test_a_nested_transaction_follows_its_parent(client, bank):
     bank.check(100, 100)
 
 
-def test_a_failed_nested_block_that_has_written_for_its_parent_is_logged(client, bank, caplog):
-    for sql, report in ("select 1", ""), (bank.sql(-1), "logged"):
-        with stacks.expect_report(report, "on a connection of its parent", caplog), client.transaction(strict="all") as tx:
+def test_pedantic_refuses_a_failed_nested_block_that_has_written_for_its_parent(client, bank, caplog):
+    for sql, strict, report in ("select 1", "pedantic", ""), (bank.sql(-1), "pedantic", "refused"), (bank.sql(-1), "all", ""):
+        with stacks.expect_report(report, "on a connection of its parent", caplog), client.transaction(strict=strict) as tx:
             tx.join(bank.servers[0].name, bank.connections[0])
             with contextlib.suppress(KeyError), client.transaction(parent=tx.xid):
                 execute(bank.connections[0], sql)
@@ -697,10 +700,10 @@ def test_an_at_rollback_that_leaves_rows_is_reported(client, bank, caplog, monke
     bank.check(100, 100)
 
 
-@pytest.mark.parametrize("sql, report", [("notify paid", "logged"), ("select pg_notify('paid', '')", "logged"),
+@pytest.mark.parametrize("sql, report", [("notify paid", "refused"), ("select pg_notify('paid', '')", "refused"),
                                          ("select 1 as notify, '; notify all'", "")])
-def test_a_notification_of_an_at_branch_is_logged(client, bank, caplog, sql, report):
-    with stacks.expect_report(report, "runs NOTIFY", caplog), client.transaction("AT", wait=90) as tx:
+def test_pedantic_refuses_a_notification_of_an_at_branch(client, bank, caplog, sql, report):
+    with stacks.expect_report(report, "runs NOTIFY", caplog), client.transaction("AT", strict="pedantic", wait=90) as tx:
         bank.transfer(tx)
         execute(bank.connections[0], sql)
 

@@ -70,7 +70,7 @@ def connect_after_commit(connect: Connect, bind: Any, options: Any) -> Connectio
 
 @event.listens_for(Session, "after_transaction_create")
 def watch_session(session: Session, transaction: SessionTransaction) -> None:
-    if transaction.parent is None and current_handler.get() is not None:
+    if current_handler.get() is not None and transaction.parent is None:
         intercept_connect(transaction, connect_after_commit)
 
 
@@ -181,14 +181,14 @@ replace_method(Engine, "raw_connection", open_raw_connection)
 @event.listens_for(Engine, "begin")
 def reset_watch(connection: Connection) -> None:
     """The pool rolls back a lost connection without an event."""
-    if watch := find_watch(connection):
+    if watches and (watch := find_watch(connection)):
         watch.reset()
 
 
 @event.listens_for(Engine, "commit")
 @event.listens_for(Engine, "prepare_twophase")
 def check_commit(connection: Connection, *xid: object) -> None:
-    if watch := find_watch(connection):
+    if watches and (watch := find_watch(connection)):
         del connection.info[WATCH]
         try:
             watch.check_commit()

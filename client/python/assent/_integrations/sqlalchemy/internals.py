@@ -28,7 +28,8 @@ def intercept_connect(transaction: SessionTransaction, connect: Callable[[Connec
 @sqlalchemy.event.listens_for(Session, "after_transaction_end")
 def restore_connect(session: Session, transaction: SessionTransaction) -> None:
     """The replacement forms a cycle, which would leave the session to the garbage collector."""
-    vars(transaction).pop("_connection_for_bind", None)
+    if "_connection_for_bind" in transaction.__dict__:
+        del transaction._connection_for_bind
 
 
 def has_begun(session: Session, connection: Connection) -> bool:
@@ -61,6 +62,7 @@ def listen_to_changes(listener: Callable[[Session], None]) -> None:
     replace_method(Session, "_delete_impl", note_deletion)
 
 
+@functools.cache
 def listen_to_closing(listener: Callable[[Connection, Any], None]) -> None:
     """No event precedes the closing of a cursor, whose errors SQLAlchemy only logs."""
 

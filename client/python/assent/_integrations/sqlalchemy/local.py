@@ -19,7 +19,7 @@ from ..._base.integrations import list_classes
 from ..._base.scope import check_abandoned
 from ..._databases.database import ENDED, NO_COMMIT
 from ..._databases.drivers import wrap_connection
-from ..._databases.local import HAS_TRANSACTION, Local
+from ..._databases.local import HAS_TRANSACTION, Local, enlisted
 from ..._databases.postgresql import Asyncpg
 from ..._errors import Error, wrap_hook_errors
 from .hooks import create_server, identify_database
@@ -53,6 +53,8 @@ def check_commit(session: Session) -> None:
 
 @event.listens_for(Session, "after_transaction_create")
 def check_transaction(session: Session, transaction: SessionTransaction) -> None:
+    if not enlisted:
+        return
     if local := blocks.get(session):
         local.check_transaction()
     if isinstance(bind := session.bind, Connection) and bind in sessions and session not in sessions[bind]:
@@ -62,7 +64,7 @@ def check_transaction(session: Session, transaction: SessionTransaction) -> None
 @event.listens_for(Session, "after_begin")
 def record_session(session: Session, transaction: SessionTransaction, connection: Connection) -> None:
     check_abandoned(lambda: session)
-    if connection in sessions and session not in sessions[connection]:
+    if enlisted and connection in sessions and session not in sessions[connection]:
         sessions[connection].append(session)
     if local := blocks.get(session):
         local.check_connection(connection)

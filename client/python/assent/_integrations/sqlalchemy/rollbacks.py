@@ -40,15 +40,17 @@ writers: contextvars.ContextVar[tuple[tuple[weakref.ref[Any], int], ...]] = cont
 )
 
 
-def is_uncommitted(writer: object) -> bool:
-    return has_pending_changes(writer) if isinstance(writer, Session) else getattr(writer, "is_active", False)
+def is_uncommitted(writer: Any) -> bool:
+    if writer is None or isinstance(writer, Session):
+        return writer is not None and has_pending_changes(writer)
+    return writer.is_active and not writer.connection.invalidated and not is_autocommit(writer.connection)
 
 
 def record_writer(writer: object) -> None:
     """The caller is recorded because its tasks inherit the variable."""
-    entry, scope = (weakref.ref(writer), hash(identify_caller())), current.get()
-    if entry not in writers.get() and not (scope is not None and scope.is_deliberate):
-        writers.set((*writers.get()[-WRITERS_MAX:], entry))
+    entry, scope, known = (weakref.ref(writer), hash(identify_caller())), current.get(), writers.get()
+    if entry not in known and not (scope is not None and scope.is_deliberate):
+        writers.set((*known[-WRITERS_MAX:], entry))
 
 
 def list_enclosing() -> Iterator[Enclosing]:
@@ -152,15 +154,13 @@ class SessionWatch:
 
 
 def find_watch(transaction: SessionTransaction | None) -> SessionWatch | None:
-    return getattr(transaction, WATCH, None)
+    return transaction.__dict__[WATCH] if transaction is not None and WATCH in transaction.__dict__ else None
 
 
 @event.listens_for(Session, "after_transaction_create")
 def watch_transaction(session: Session, transaction: SessionTransaction) -> None:
     if (transaction.parent is None or transaction.nested) and (scope := find_scope()) is not None:
         vars(transaction)[WATCH] = SessionWatch(scope, session, transaction)
-        if "sqlalchemy.ext.asyncio" in sys.modules:  # the import needs greenlet
-            watch_async_sessions()
 
 
 @event.listens_for(Session, "before_attach")
@@ -235,12 +235,11 @@ for method_name in {"close", "reset"} & vars(Session).keys():
     replace_method(Session, method_name, close_session)
 
 
-@functools.cache
-def watch_async_sessions() -> None:
+with contextlib.suppress(ImportError):  # without greenlet
     from sqlalchemy.ext.asyncio import AsyncSession
 
-    for name in {"close", "aclose", "reset", "__aexit__"} & vars(AsyncSession).keys():
-        replace_method(AsyncSession, name, close_async_session)
+    for method_name in {"close", "aclose", "reset", "__aexit__"} & vars(AsyncSession).keys():
+        replace_method(AsyncSession, method_name, close_async_session)
 
 
 @event.listens_for(Engine, "after_cursor_execute")
@@ -248,32 +247,30 @@ def record_write(connection: Connection, cursor: Any, sql: str, parameters: obje
     is_ordinary = (scope := current.get()) is None or scope.is_ordinary
     if is_ordinary and sql[:6] == "SELECT":
         return
-    scope, driver = find_scope(), connection.connection.driver_connection
-    is_write = has_written(cursor, sql) or (context is not None and context.is_crud and cursor.rowcount != 0)
+    driver, is_mysql = connection.connection.driver_connection, connection.dialect.name in ("mysql", "mariadb")
+    is_write = (context is not None and context.is_crud and cursor.rowcount != 0) or has_written(cursor, sql)
     if not is_ordinary:
+        if is_mysql:
+            listen_to_closing(check_results)
         name, rows = functools.partial(describe_engine, connection.engine), -1 if many else cursor.rowcount
         follow_statement(Statement(connection, driver, name, sql, parameters, rows, is_write, context))
     if not is_write:
         is_empty_write = cursor.rowcount == 0 and read_start(sql, 6) in ("update", "delete")
-        if is_empty_write and connection.dialect.name in ("mysql", "mariadb") and (markers := find_markers(driver)):
+        if is_empty_write and is_mysql and (markers := find_markers(driver)):
             markers.statements += 1  # the server counts statements, not rows
         return
     is_member = id(driver) in enlisted
-    if not is_member and (not connection.in_transaction() or is_autocommit(connection)):
-        return
-    if scope is not None:
+    if is_ordinary or (scope := find_scope()) is None:
+        if not is_member and (transaction := connection.get_transaction()) is not None:
+            record_writer(transaction)
+    elif is_member or (connection.in_transaction() and not is_autocommit(connection)):
         description = f"a write to {describe_engine(connection.engine)}"
         record_effect(scope, Effect("write" if is_member else "foreign write", description, connection))
-    elif not is_member:
-        record_writer(connection.get_transaction())
 
 
 def check_results(connection: Connection, cursor: Any) -> None:
     if enlisted and not connection.closed and not connection.invalidated:
         finish_results(connection.connection.driver_connection, connection.dialect.name, cursor)
-
-
-listen_to_closing(check_results)
 
 
 @event.listens_for(Engine, "handle_error")
