@@ -1,12 +1,21 @@
 """The direction of the library's imports, what it replaces in other packages, and what that costs other code."""
 import ast
+import inspect
 import json
 import re
+import secrets
 import subprocess
 import sys
 
 import pytest
+import stacks
+import werkzeug.local
 from servers import SOURCES
+from sqlalchemy import orm
+from test_guard import make_request
+
+import assent
+from assent._base.blocking import run
 
 LIBRARY = SOURCES / "client/python/assent"
 # A module imports only from its own layer and from earlier ones.  "" stands for the public modules.
@@ -61,9 +70,9 @@ ON_DEMAND = {
 }
 
 PRELUDE = """
-import concurrent.futures, email.message, http.client, json, multiprocessing.pool, smtplib, subprocess, sys, threading, types
-import aiomysql, asyncpg, celery.app.base, django.conf, fastapi, flask, httpx, psycopg, psycopg2.extras, pymysql, requests, uvicorn
-import sqlalchemy.ext.asyncio, sqlalchemy.orm
+import concurrent.futures, http.client, json, multiprocessing.pool, smtplib, subprocess, sys, threading, types
+import aiomysql, asyncpg, celery.app.base, django.conf, fastapi, flask, httpx, psycopg, psycopg2.extras, pymysql
+import requests, uvicorn, sqlalchemy.ext.asyncio, sqlalchemy.orm
 django.conf.settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}})
 django.setup()
 import django.core.cache.backends.locmem, django.core.handlers.wsgi, django.core.mail, django.views.generic
@@ -74,12 +83,13 @@ def list_patches():
                if issubclass(type(kind), type) and not str(kind.__module__).startswith("assent")]
     return {f"{owner.__name__}.{name}" for owner in {*modules, *classes} for name, value in vars(owner).items()
             if type(value) in (types.FunctionType, property, classmethod)
-            and getattr(getattr(value, "fget", getattr(value, "__func__", value)), "__globals__", {}).get("__name__", "").startswith("assent")}
+            for function in [getattr(value, "fget", getattr(value, "__func__", value))]
+            if getattr(function, "__globals__", {}).get("__name__", "").startswith("assent")}
 """
 
 
 def run_program(program):
-    return json.loads(subprocess.run([sys.executable, "-c", program], check=True, stdout=subprocess.PIPE, timeout=120).stdout)
+    return json.loads(subprocess.check_output([sys.executable, "-c", program], timeout=120))
 
 
 def find_layer(parts):
@@ -125,8 +135,8 @@ print(json.dumps([[*at_start], [*list_patches() - at_start], [name for name in s
     assert sorted(at_start) == sorted(" ".join(AT_START.values()).split())
     assert sorted(on_demand) == sorted(" ".join(ON_DEMAND.values()).split())
     assert diagnostics == []
-    tests = {name for path in (SOURCES / "tests/python").glob("test_*.py") for name in re.findall(r"def (test_\w+)", path.read_text())}
-    assert {*AT_START, *ON_DEMAND} - tests == set()
+    tests = "".join(path.read_text() for path in (SOURCES / "tests/python").glob("test_*.py"))
+    assert {*AT_START, *ON_DEMAND} - set(re.findall(r"def (test_\w+)", tests)) == set()
 
 
 @pytest.mark.parametrize("is_first", [True, False])
@@ -152,7 +162,8 @@ print(json.dumps(calls))
 """) == ["tracker", "work"]
 
 
-@pytest.mark.parametrize("kind", ["Client('127.0.0.1:9')", "Guard(key='k' * 32)", "Steps(engine, url='http://127.0.0.1:9', key='k' * 32)"])
+@pytest.mark.parametrize("kind", ["Client('127.0.0.1:9')", "Guard(key='k' * 32)",
+                                  "Steps(engine, url='http://127.0.0.1:9', key='k' * 32)"])
 def test_the_listeners_exist_before_the_first_block(kind):
     """SQLAlchemy fails a statement of another thread if a listener is added while it runs."""
     assert run_program(f"""
@@ -181,3 +192,32 @@ def count_calls(execute):
 connection = sqlalchemy.create_engine("sqlite://").connect()
 print(json.dumps([count_calls(connection.exec_driver_sql), count_calls(django.db.connection.cursor().execute)]))
 """) == [2, 1]
+
+
+def test_no_lock_is_created_on_import():
+    """gevent may replace the locks later, and its greenlets cannot share an earlier one."""
+    assert run_program("""
+import json, threading, assent._databases.deadlines
+threading.Condition = type("Replaced", (threading.Condition,), {})
+print(json.dumps(type(assent._databases.deadlines.alarms._changed).__name__))
+""") == "Replaced"
+
+
+@pytest.mark.parametrize("name, driver", [("sqlite", "sqlite3"), ("mariadb", "pymysql"), ("mariadb", "mysqlclient")])
+def test_a_connection_may_be_the_proxy_of_a_tracer(request, name, driver):
+    server, guard, key = request.getfixturevalue(name), assent.Guard(key=None), secrets.token_hex(8)
+    layer = stacks.Driver(driver, server)
+    run(layer.open())
+    proxy = werkzeug.local.LocalProxy(lambda: layer.handle)
+    guard.create_table(proxy)
+    for _ in range(2):
+        with guard.enter(proxy, make_request("action", key, "5")) as call:
+            if call.first:
+                proxy.cursor().execute(f"insert into account values ('{key}', 7)")
+    proxy.close()
+    assert server.run(f"select balance from account where id = '{key}'")[0][0] == 7
+
+
+def test_the_replaced_close_of_a_session_keeps_its_parameters():
+    assent.Guard(key=None)
+    assert list(inspect.signature(orm.Session.close, follow_wrapped=False).parameters) == ["self"]

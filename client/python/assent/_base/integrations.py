@@ -17,7 +17,7 @@ def list_bases(kind: type) -> tuple[tuple[str, str], ...]:
 
 
 def list_classes(connection: object) -> tuple[tuple[str, str], ...]:
-    kind: type = type(connection)
+    kind: type = connection.__class__  # a tracer's proxy reports the class that it wraps
     return list_bases(kind)
 
 

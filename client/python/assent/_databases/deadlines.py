@@ -16,10 +16,15 @@ class Alarms:
         os.register_at_fork(after_in_child=self._reset)
 
     def _reset(self) -> None:
-        self._changed = threading.Condition()
+        self._conditions: dict[None, threading.Condition] = {}
         self._due: dict[Callable[[], object], float] = {}
         self._ringing: set[Callable[[], object]] = set()
         self._wakes_at: float | None = None  # None without a thread
+
+    @property
+    def _changed(self) -> threading.Condition:
+        """It is created at its first use, because gevent may replace the locks after this module's import."""
+        return self._conditions.get(None) or self._conditions.setdefault(None, threading.Condition())
 
     def set(self, function: Callable[[], object], deadline: float) -> None:
         """Call `function` in another thread at `deadline`, and then repeatedly, until `clear()`."""

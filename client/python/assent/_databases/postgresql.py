@@ -165,7 +165,7 @@ class Psycopg(PostgreSql):
         """Whether `commit()` would only send that statement.  In an open `transaction()` it fails."""
         import psycopg
 
-        is_own = type(self.connection).commit is psycopg.AsyncConnection.commit
+        is_own = self.connection.__class__.commit is psycopg.AsyncConnection.commit
         return is_own and not getattr(self.connection, "_num_transactions", 0)
 
     async def _forget_branch(self) -> None:

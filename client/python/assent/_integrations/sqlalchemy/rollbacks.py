@@ -215,14 +215,19 @@ def end_session_watch(session: Session, transaction: SessionTransaction) -> None
         watch.end()
 
 
-def close_session(close: Callable[[Session], None], session: Session) -> None:
-    """No event precedes the loss of the pending changes."""
-    if (watch := find_watch(session.get_transaction())) is None or not watch.is_open:
-        return close(session)
-    watch.note_exception()
-    had_pending_changes = has_pending_changes(session)
-    close(session)
-    return watch.note_close(had_pending_changes)
+def wrap_close(close: Callable[[Session], None]) -> Callable[[Session], None]:
+    """No event precedes the loss of the pending changes.  Unlike `replace_method()`, this keeps the parameters."""
+
+    @functools.wraps(close)
+    def close_session(self: Session) -> None:
+        if (watch := find_watch(self.get_transaction())) is None or not watch.is_open:
+            return close(self)
+        watch.note_exception()
+        had_pending_changes = has_pending_changes(self)
+        close(self)
+        return watch.note_close(had_pending_changes)
+
+    return close_session
 
 
 async def close_async_session(close: Callable[..., Any], session: Any, *exception: object) -> None:
@@ -232,7 +237,7 @@ async def close_async_session(close: Callable[..., Any], session: Any, *exceptio
 
 
 for method_name in {"close", "reset"} & vars(Session).keys():
-    replace_method(Session, method_name, close_session)
+    setattr(Session, method_name, wrap_close(getattr(Session, method_name)))
 
 
 with contextlib.suppress(ImportError):  # without greenlet
