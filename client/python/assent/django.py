@@ -69,9 +69,9 @@ def _wrap_any_view(original: Callable[..., Any], handler: Any, view: Any) -> Any
     @functools.wraps(atomic_view)
     def call(request: HttpRequest, /, *args: Any, **kwargs: Any) -> Any:
         bound = functools.partial(atomic_view, request, *args, **kwargs)
-        return (
-            Handler(_describe_response, is_declared=False).call(bound) if "HTTP_ASSENT_OP" in request.META else bound()
-        )
+        if "HTTP_ASSENT_OP" not in request.META:
+            return bound()
+        return Handler(_describe_response, is_declared=False, view=view).call(bound)
 
     return markcoroutinefunction(call) if iscoroutinefunction(atomic_view) else call
 
@@ -87,11 +87,8 @@ def _check_response(request: HttpRequest, response: Any) -> Any:
 
 
 def _enter_call(request: HttpRequest) -> contextlib.AbstractContextManager[None]:
-    return (
-        enter_handler_scope()
-        if "HTTP_ASSENT_OP" in request.META and "HTTP_ASSENT_TRANSACTION" not in request.META
-        else contextlib.nullcontext()
-    )
+    is_call = "HTTP_ASSENT_OP" in request.META and "HTTP_ASSENT_TRANSACTION" not in request.META
+    return enter_handler_scope() if is_call else contextlib.nullcontext()
 
 
 def _get_response(original: Callable[..., Any], handler: Any, request: HttpRequest) -> Any:

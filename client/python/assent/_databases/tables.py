@@ -32,6 +32,7 @@ DATA_STATEMENT = re.compile(r"\b(?:select|insert|replace|merge|update|delete|cal
 PREFIX_CHARACTERS = 4000  # only values follow
 # The modules and functions in which Django looks for a row with the value of a unique field.
 UNIQUE_CHECKS = ("django.db.models.base", "_perform_unique_checks"), ("django.db.models.constraints", "validate")
+RELATIONS = "select lower(relname) from pg_catalog.pg_class where relkind in ('r', 'p', 'f', 'v') and relname <> ?"
 UNSEEN = (
     "a statement{} uses {}, which another request or branch of the same transaction has changed, and does not see that "
     "change: do both in one request, or both in steps"
@@ -49,6 +50,10 @@ def check_policy(policy: object) -> Policy:
 
 def hash_table(resource: str, table: str) -> str:
     return format(zlib.crc32(f"{resource}/{table}".encode(errors="replace")), "08x")
+
+
+def has_writes(hashes: set[str], resource: str) -> bool:
+    return not hashes.isdisjoint((ANY, hash_table(resource, ANY), hash_table(resource, SOME)))
 
 
 def list_written(text: str) -> set[str] | None:
@@ -76,7 +81,6 @@ class Tables:
         self.written: set[tuple[str, str]] = set()  # by the name of a database
         self.inspection: Any = None  # the state of the diagnostics, whose checks then replace the warning
         self._voted: set[str] = set()  # those of the unseen writes that its own requests have made
-        self._has_missed_write = False
 
     def add_unseen(self, header: str | None, is_vote: bool = False) -> None:
         hashes = set(re.findall(r"[0-9a-f]{8}|\*", header or ""))
@@ -92,10 +96,15 @@ class Tables:
         hashes = self.list_hashes(is_response)
         return {TABLES_HEADER: ",".join(sorted(hashes)) if len(hashes) <= TABLES_MAX else ANY} if hashes else {}
 
-    def hides_write(self, resource: str) -> bool:
-        """Whether another part of the transaction has written in that database."""
-        is_named = not self.unseen.isdisjoint((ANY, hash_table(resource, ANY), hash_table(resource, SOME)))
-        return self.policy != "allow" and (is_named or self._has_missed_write)
+    async def hides_write(self, local: "Local", resource: str) -> bool:
+        """Whether another part of the transaction has written there.  For PostgreSQL, Java lists only the tables."""
+        if self.policy == "allow" or not self.unseen:
+            return False
+        if local.database.HAS_SETTINGS and not has_writes(self.unseen, resource):
+            tables = {hash_table(resource, row[0]) for row in await local.database.fetch(RELATIONS, "")}
+            if tables & self.unseen:
+                self.unseen |= {hash_table(name, SOME) for name in (resource, local.name_database())}
+        return has_writes(self.unseen, resource)
 
     def watch(self, local: "Local", locks: Locks | None = None) -> None:
         """Follow the statements of a branch, which has `locks`, or of a step."""
@@ -111,9 +120,8 @@ class Tables:
         if locks is not None:
             locks.observe(text, written)
         self.written.update(itertools.product(names, [ANY] if text.startswith("call ") else written))
-        is_query = text.startswith(("select", "with")) and not written and not LOCKING_READ.search(text)
-        if is_query and self.unseen and self.policy != "allow" and find_scope() is not None:
+        may_miss = self.unseen and self.policy != "allow" and self.inspection is None and not written
+        if may_miss and text.startswith(("select", "with")) and not LOCKING_READ.search(text):
             missed = [word for word in WORD.findall(text) if hash_table(names[0], word) in self.unseen]
-            self._has_missed_write |= bool(missed)
-            if missed and self.inspection is None and not is_unique_check():
+            if missed and find_scope() is not None and not is_unique_check():
                 warn_once(UNSEEN.format("", f"the table {missed[0]} at {names[0]}") + DECLARATION)

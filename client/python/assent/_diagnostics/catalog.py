@@ -59,6 +59,12 @@ CHANGED_TABLES = """
 Views = dict[str, set[str]]  # the names that each stands for, with its own.  ANY if one is unknown
 
 
+def takes_snapshot(local: Local) -> bool:
+    """Whether a query of the catalog does, as on MySQL.  That hides the work of a later lock's previous holder."""
+    database = local.database
+    return bool(database.KINDS) and not database.HAS_SETTINGS and "MariaDB" not in database.connection.get_server_info()
+
+
 def can_connect(local: Local) -> bool:
     """Whether `run_aside()` is sure to get another connection."""
     pool = getattr(getattr(local.owner, "engine", None), "pool", None)
@@ -66,10 +72,9 @@ def can_connect(local: Local) -> bool:
 
 
 async def read_catalog(local: Local, sql: str, value: str) -> Sequence[Sequence[Any]]:
-    """On MySQL it would take the snapshot, which then hides the work of the previous holder of a later lock."""
     database, rows = local.database, list[Sequence[Any]]()
     sql = sql.format("<> ?" if database.HAS_SETTINGS else "in (database(), ?)")
-    if can_connect(local) and not database.HAS_SETTINGS and "MariaDB" not in database.connection.get_server_info():
+    if takes_snapshot(local) and can_connect(local):
         name = (await database.fetch("select database()"))[0][0]  # the application may have sent USE
 
         def read(other: Any) -> None:

@@ -4,7 +4,6 @@ A view stands for its tables.  Where any statement can reach tables that it does
 one table.
 """
 
-import collections
 import functools
 import itertools
 from collections.abc import Iterable, Sequence
@@ -19,19 +18,18 @@ from .._databases.tables import (
     DATA_STATEMENT,
     DECLARATION,
     PREFIX_CHARACTERS,
-    SOME,
-    UNIQUE_CHECKS,
     UNSEEN,
     Tables,
+    has_writes,
     hash_table,
+    is_unique_check,
     list_written,
 )
-from .catalog import Views, has_indirect_objects, is_above_read_committed, list_unique_keys, list_views
-from .inspection import Inspection, get_inspection, name_site, report_doubt, walk_frames
+from . import catalog
+from .inspection import Inspection, get_inspection, name_site, report_doubt
 from .sql_patterns import CATALOG_QUERY, INCREMENT, INSERT, UNLOCK, has_unknown_verb, list_databases, read_locked_row
 from .traces import Trace, has_snapshot
 
-READS_MAX = 100
 STALE = (
     "a step has changed the table {} after the branch at {} had begun to read, and the branch may use the old rows: "
     "call the step first, or read them again with a lock"
@@ -79,10 +77,6 @@ STEERS = (
 )
 
 
-def has_writes(hashes: set[str], resource: str) -> bool:
-    return not hashes.isdisjoint((ANY, hash_table(resource, ANY), hash_table(resource, SOME)))
-
-
 class TableChecks:
     """Of a request, a step or the outermost block."""
 
@@ -99,10 +93,13 @@ class TableChecks:
         """Follow a branch at `resource`, or a step.  `may_write`: it is that of a request that may change data."""
         local = trace.local
         assert local.markers is not None
-        usage = TableUsage(self, local, (*resource, local.name_database()), await list_views(local))
-        if local.database.KINDS and (may_write or self.tables.hides_write(usage.names[0])):
-            usage.is_indirect = await has_indirect_objects(local)
+        usage = TableUsage(self, local, (*resource, local.name_database()))
+        hides_write = await self.tables.hides_write(local, usage.names[0])
+        if self.inspection.block.is_joined or (hides_write and not resource):
+            usage.is_indirect = bool(local.database.KINDS) and await catalog.has_indirect_objects(local)
             usage.writes_any = usage.is_indirect and may_write
+        if hides_write or catalog.can_connect(local) or not catalog.takes_snapshot(local):
+            usage.views = await catalog.list_views(local)
         local.markers.observers.append(usage.observe)
         local.markers.preceding += [usage.check_snapshot] if resource else []
         if local.has_framework:  # which reports the numbers of rows
@@ -162,7 +159,7 @@ def check_outside_rows(statement: Statement, scope: Scope, is_member: bool) -> N
         inspection.outside_inserts.add(table)
         # SQLite counts the rows of a RETURNING only when they are fetched.
         may_exist = has_written is None or (not has_written and ("conflict" in text or "returning" not in sql.lower()))
-        was_read = table in inspection.outside_reads or (checks and any(one.has_read(table) for one in checks.usages))
+        was_read = table in inspection.outside_reads or (checks and any(table in one.reads for one in checks.usages))
         steering = {table} if may_exist or was_read else set()
     for table in steering:
         inspection.final_checks[table] = functools.partial(inspection.refuse, STEERS.format(table))
@@ -171,24 +168,21 @@ def check_outside_rows(statement: Statement, scope: Scope, is_member: bool) -> N
 class TableUsage:
     """The statements of one connection."""
 
-    def __init__(self, checks: TableChecks, local: Local, names: Sequence[str], views: Views) -> None:
+    def __init__(self, checks: TableChecks, local: Local, names: Sequence[str]) -> None:
         """Of the database's names, the first is the most exact."""
-        self.names, self.views = names, views
+        self.names, self.views = names, catalog.Views()
         self.writes = 0  # statements that seem to write
+        self.reads: set[str] = set()  # the words of its queries without a lock
         self.is_indirect = False  # any statement may reach any table
         self.writes_any = False  # and may change it
         self._checks, self._tables, self._local = checks, checks.tables, local
         self._has_snapshot = has_snapshot(local)  # which hides the commits after the first read
-        self._reads: collections.deque[str] = collections.deque(maxlen=READS_MAX)  # without a lock
         self._stale: dict[str, bool] = {}  # the tables that a step has changed, with whether they were read before
         self._outdated: dict[str, str] = {}  # by table, or ANY: the finding if the branch keeps its snapshot
-        self._unique_keys: dict[str, list[set[str]]] = {}  # by table: the columns of each
+        self._keyed: dict[str, tuple[str, int]] = {}  # by statement: what is expected of it
         self._is_postgresql = local.database.HAS_SETTINGS
         self._has_inner_end = False  # of a savepoint, after it may have taken a snapshot
         self._expected: tuple[str, int] | None = None  # the running statement's table, and its harmless number of rows
-
-    def has_read(self, table: str) -> bool:
-        return any(table in text and table in WORD.findall(text) for text in self._reads.copy())
 
     def _list_views_of(self, tables: set[str]) -> list[str]:
         return [view for view, shown in self.views.items() if ANY in shown or not shown.isdisjoint(tables)]
@@ -212,7 +206,7 @@ class TableUsage:
         """The transaction takes a lock of the cluster."""
         if self._is_postgresql:
             self._outdated[ANY] = EARLY_SNAPSHOT.format(self.names[0], "lock()")
-        elif self._has_snapshot and self._reads and self._tables.policy != "allow":
+        elif self._has_snapshot and self.reads and self._tables.policy != "allow":
             report_doubt(EARLY_READ.format(self.names[0]))
 
     async def check_snapshot(self, sql: str) -> None:
@@ -221,7 +215,7 @@ class TableUsage:
             return
         verb = read_start(sql, 8)
         if verb == "release " or (verb == "rollback" and self._is_postgresql):  # a request has its own warning
-            may_have_snapshot = self._is_postgresql or (self._has_snapshot and bool(self._reads))
+            may_have_snapshot = self._is_postgresql or (self._has_snapshot and bool(self.reads))
             self._has_inner_end = may_have_snapshot and not self._checks.inspection.block.is_joined
         if not self._outdated and not self._has_inner_end:
             return
@@ -233,34 +227,29 @@ class TableUsage:
             names.add(ANY)
         if found := self._outdated.keys() & names:
             finding, self._outdated, self._has_inner_end = self._outdated[max(found)], {}, False
-            if not self._is_postgresql or await is_above_read_committed(self._local.database):
+            if not self._is_postgresql or await catalog.is_above_read_committed(self._local.database):
                 report_doubt(finding + DECLARATION)
 
     def note_commit(self, written: set[str]) -> None:
         for table in written if self._is_postgresql else ():
             self._outdated[table] = EARLY_SNAPSHOT.format(self.names[0], f"a step that has changed {table}")
-        for table in written if self._reads else ():
-            self._stale[table] = self.has_read(table)
+        for table in written if self.reads else ():
+            self._stale[table] = table in self.reads
 
-    def _find_keyed_row(self, text: str) -> tuple[str, set[str], int] | None:
-        """The changed table, the compared columns, and the number of rows that is harmless if those are a key.
+    async def inspect_keys(self, sql: str) -> None:
+        """Before a statement.  If it compares a key of a changed table, one number of rows is harmless.
 
         If another request had changed the row that a statement locks, that would have waited.  If it had inserted the
         value that a form has found to be free, the form's write would wait.
         """
+        text = strip_values(sql).lower().lstrip()
+        if list_written(text) is None or not await self._tables.hides_write(self._local, self.names[0]):
+            return
         is_query = text.startswith("select") and not LOCKING_READ.search(text)
         row = read_locked_row(f"{text.partition(' and not (')[0]} for update" if is_query else text)
-        if row is None or hash_table(self.names[0], row[0]) not in self._tables.unseen:
-            return None
-        functions = ((frame.f_globals.get("__name__"), frame.f_code.co_name) for frame in walk_frames())
-        return (*row, int(not is_query)) if not is_query or any(one in UNIQUE_CHECKS for one in functions) else None
-
-    async def inspect_keys(self, sql: str) -> None:
-        """Once for each table, before a statement that would otherwise be reported."""
-        if self._tables.unseen and self._tables.policy != "allow":
-            row = self._find_keyed_row(strip_values(sql).lower().lstrip())
-            if row and row[0] not in self._unique_keys:
-                self._unique_keys[row[0]] = await list_unique_keys(self._local, row[0])
+        if row and hash_table(self.names[0], row[0]) in self._tables.unseen and (not is_query or is_unique_check()):
+            keys = await catalog.list_unique_keys(self._local, row[0])
+            self._keyed = {text: (row[0], int(not is_query))} if any(key <= row[1] for key in keys) else {}
 
     def note_rows(self, count: int | None = None) -> None:
         """After a statement.  None: the framework has not seen its end, and its line is no longer running."""
@@ -290,15 +279,14 @@ class TableUsage:
         if find_scope() is None:
             return
         if not written - {ANY} and "from" in text and not LOCKING_READ.search(text):
-            self._reads.append(text)
+            self.reads.update(WORD.findall(text))
         if (tables.unseen or self._stale) and is_checked:
-            target = WRITE.match(text) if text.startswith("update") and not INCREMENT.search(text) else None
-            self._check(INSERT.sub(" ", text), target and target[1])
+            self._check(text)
         if block.is_joined and block.step is None and UNLOCK.search(text):
             checks.report(UNLOCKED)
 
     def _report_unknown_tables(self) -> None:
-        if self._tables.hides_write(self.names[0]):
+        if has_writes(self._tables.unseen, self.names[0]):
             self._checks.report(UNKNOWN.format(name_site(), self.names[0]), may_refuse=False)
 
     def _follow_locks(self, text: str, written: set[str]) -> None:
@@ -309,12 +297,12 @@ class TableUsage:
             for _, table in {(database, one) for one in written} & checks.released - checks.locked:
                 report_doubt(RELEASED.format(table) + DECLARATION)
 
-    def _check(self, text: str, overwritten: str | None) -> None:
-        """`overwritten` is the table of an update that does not add to the old value."""
+    def _check(self, text: str) -> None:
+        keyed, text = self._keyed.pop(text, None), INSERT.sub(" ", text)
         resource, unseen, words = self.names[0], self._tables.unseen, sorted(set(WORD.findall(text)))
-        changed, row = [word for word in words if hash_table(resource, word) in unseen], self._find_keyed_row(text)
-        if row and changed == [row[0]] and any(key <= row[1] for key in self._unique_keys.get(row[0], ())):
-            self._expected = changed.pop(), row[2]
+        changed = [word for word in words if hash_table(resource, word) in unseen]
+        if keyed and changed == [keyed[0]]:
+            self._expected = changed.pop(), keyed[1]
             self._checks.inspection.block.final_checks[self] = self.note_rows
         if changed:
             self._checks.report(UNSEEN.format(name_site(), f"the table {changed[0]} at {resource}"))
@@ -326,12 +314,14 @@ class TableUsage:
             self._report_unknown_tables()  # the views of another database are not looked up
         if "pg_try_advisory" in text and has_writes(unseen, resource):
             report_doubt(TRIED_LOCK + DECLARATION)
+        target = WRITE.match(text) if text.startswith("update") and not INCREMENT.search(text) else None
+        overwritten = target and target[1]  # by an update that does not add to the old value
         is_snapshot_read = self._has_snapshot and text.startswith(("select", "with")) and not LOCKING_READ.search(text)
         for table, was_read in self._stale.copy().items():
             if (is_snapshot_read and table in words) or (was_read and table == overwritten):
                 self._checks.report(STALE.format(table, resource))
             elif any(
-                (is_snapshot_read and view in words) or (table == overwritten and self.has_read(view))
+                (is_snapshot_read and view in words) or (table == overwritten and view in self.reads)
                 for view in self._list_views_of({table})
             ):
                 report_doubt(STALE.format(table, resource) + DECLARATION)

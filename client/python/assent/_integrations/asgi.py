@@ -183,9 +183,7 @@ class JoinMiddleware:
 
             self._join_engines = joined_sessions.join_engines
             sizes = [size for engine in engines.values() if (size := count_connections(engine.pool))]
-            if (
-                steps is not None and sizes
-            ):  # a request keeps one connection, and its step may need one of the same pool
+            if steps is not None and sizes:  # a request keeps one connection, and its step may need another
                 self._admission = anyio.Semaphore(max(1, min(sizes) - 1))
         kinds = {engine.dialect.is_async for engine in engines.values()}
         self._client = client or (Client() if False in kinds else AsyncClient())
@@ -204,7 +202,6 @@ class JoinMiddleware:
             await self._app(scope, receive, send)
             return
         previous, of_call, headers = current.get(), get_handler_scope(), Headers(scope=scope)
-
         current.set(RequestScope())
         try:
             if self._steps is not None and (found := PATH.search(scope["path"])):

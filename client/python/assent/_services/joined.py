@@ -143,23 +143,23 @@ class JoinedRequest:
             and has_changes(scope)
         )
 
-    def _is_mere_lookup(self) -> bool:
+    async def _is_mere_lookup(self) -> bool:
         """Whether its rollback loses nothing, and it cannot have missed a write of its transaction."""
         assert self.tx is not None
         tx = self.tx
         if self.request.method not in SAFE_METHODS or has_work(tx._scope) or tx._has_children:
             return False
-        return not any(
-            local.has_hidden_write or local.has_hooks() or tx._tables.hides_write(resource)
-            for _, resource, local in tx._members
-        )
+        for _, resource, local in tx._members:
+            if local.has_hidden_write or local.has_hooks() or await tx._tables.hides_write(local, resource):
+                return False
+        return True
 
     async def finish(self, status: int, location: str, route: str) -> None:
         """Vote for a successful response, and roll back for any other.  Raises Refused if the vote fails."""
         assert self.tx is not None
         is_success = 200 <= status < 300 or status == NOT_MODIFIED
         if not is_success and not self._has_redirected_after_work(status, location):
-            is_lookup = status == NOT_FOUND and self._is_mere_lookup()
+            is_lookup = status == NOT_FOUND and await self._is_mere_lookup()
             await self.roll_back(UnsuccessfulResponse())
             if is_lookup and not self.headers:
                 self.headers[VOTE_HEADER] = f"{self.tx.xid}=empty"
