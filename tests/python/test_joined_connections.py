@@ -5,14 +5,14 @@ import secrets
 
 import pytest
 import sqlalchemy as sa
-import stacks
 import test_propagation
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
 from stacks import Account
-from test_propagation import for_services
+from test_propagation import expect_refusal, for_services
 
 caller, client, service = test_propagation.caller, test_propagation.client, test_propagation.service
+settings = test_propagation.settings
 ROWS = 6
 
 
@@ -111,7 +111,7 @@ def write_beside_a_reader(engine, prefix):
                                      read_beside_a_stream, write_beside_a_stream, read_in_turns, write_beside_a_reader])
 def test_the_rows_are_those_of_an_ordinary_request(caller, service, caplog, program):
     ordinary = run_request(caller, service, program, is_joined=False)
-    with stacks.expect_report("", "left no write", caplog):
+    with expect_refusal(False, "", caplog):
         assert run_request(caller, service, program) == ordinary != [100] * ROWS
 
 
@@ -121,22 +121,22 @@ def test_an_asynchronous_stream_outlasts_other_sessions(caller, service):
 
 
 @for_services("fastapi-psycopg")
-@pytest.mark.parametrize("is_own", [False, True])
-def test_listeners_of_sessions_and_of_one_connection(caller, service, caplog, is_own):
-    def program(engine, prefix):
-        with engine.begin() as connection:
+@pytest.mark.parametrize("is_own, strict", [(False, "pedantic"), (True, "pedantic"), (True, False)])
+def test_listeners_of_sessions_and_of_one_connection(caller, service, settings, caplog, is_own, strict):
+    def credit_account(_):
+        with service.engine.begin() as connection:
             if is_own:
                 sa.event.listen(connection, "after_cursor_execute", lambda *_: None)
-            connection.execute(credit(prefix + "0"))
+            connection.execute(credit(caller.account))
 
-    commits = []
+    service.then, settings.strict, commits, is_refused = credit_account, strict, [], is_own and bool(strict)
     sa.event.listen(orm.Session, "after_commit", listener := lambda session: commits.append(session))
     try:
-        with stacks.expect_report("logged" if is_own else "", "listeners of a single Connection", caplog):
-            assert run_request(caller, service, program)[0] == 101
+        with expect_refusal(is_refused, "listeners of a single Connection", caplog), caller.debit():
+            caller.http.post("/hook")
     finally:
         sa.event.remove(orm.Session, "after_commit", listener)
-    assert not commits
+    assert not commits and caller.read_balances() == ((100, 100) if is_refused else (75, 101))
 
 
 @for_services("fastapi-asyncpg", "fastapi-psycopg_async", "fastapi-aiomysql")

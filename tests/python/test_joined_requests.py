@@ -7,7 +7,6 @@ import types
 from http import server as http_server
 
 import django.core.handlers.exception
-import django.core.signals
 import django.db
 import django.forms
 import fastapi
@@ -24,16 +23,19 @@ from processes import until
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
 from stacks import Account, DjangoAccount, enter, expect_report, resolve
-from test_propagation import HEADER, KEY, create_http, for_services
+from test_propagation import HEADER, KEY, create_http, expect_refusal, for_services
 from test_scope import READ, UPDATE
 
 import assent
 import assent.requests
-from assent._diagnostics import unseen_writes as _unseen_writes
-from assent._services import joined as _joined
 from assent._base.blocking import run
+from assent._databases.tables import TABLES_HEADER
+from assent._diagnostics import catalog
+from assent._services import joined as _joined
+from assent._steps.steps import DONE
 
 caller, client, service = test_propagation.caller, test_propagation.client, test_propagation.service
+settings = test_propagation.settings
 SEVERAL = "has several local transactions"
 CHALLENGE = {"WWW-Authenticate": 'Digest realm="bank", nonce="1", qop="auth"'}
 
@@ -49,26 +51,9 @@ def http(request, service):
         yield http
 
 
-@pytest.fixture
-def settings(monkeypatch):
-    """Those of a strict service."""
-    settings, create = types.SimpleNamespace(policy="warn"), _joined.JoinedRequest.__init__
-    monkeypatch.setattr(_joined.JoinedRequest, "__init__", lambda *given: create(*given[:-2], settings.policy, True))
-    return settings
-
-
 def respond_in_turn(service, *responses):
     turns = iter(responses)
     service.then = lambda _: next(turns, None)
-
-
-@for_services("fastapi-psycopg")
-@pytest.mark.parametrize("path, report", [("/receipt/credit", "logged"), ("/credit/", "")])
-@pytest.mark.parametrize("status", [307, 308])
-def test_a_redirect_that_drops_a_write_is_reported(caller, service, caplog, path, report, status):
-    respond_in_turn(service, service.respond(status, Location=path))
-    with expect_report(report, "which rolls that back", caplog), pytest.raises(assent.Error), caller.debit():
-        assert caller.credit().status_code == status
 
 
 @for_services("fastapi-psycopg", "django-wsgi")
@@ -78,67 +63,70 @@ def test_a_page_to_which_a_request_is_redirected_does_not_stand_for_its_work(cal
     with pytest.raises(assent.Error, match="login page"), caller.debit():
         http.post(url)
     caller.check_rollback()
-    for target, location, report in (url, "/hook", "logged"), (f"{service.url}/hook?a=/hook", f"{url}&a=/hook", ""):
+    for target, location, strict, is_refused in [(url, "/hook", "pedantic", True), (url, "/hook", False, False),
+                                                 (f"{service.url}/hook?a=/hook", f"{url}&a=/hook", "pedantic", False)]:
         respond_in_turn(service, service.respond(307, Location=location))
-        with expect_report(report, "without a write, after a redirect", caplog), caller.debit():
+        with expect_refusal(is_refused, "without a write, after a redirect", caplog), caller.debit(strict=strict):
             assert http.post(target).status_code == 200
+    assert caller.read_balances() == (50, 125)
 
 
 @for_services("fastapi-psycopg", "django-wsgi")
-def test_an_unknown_path_that_reports_success_is_logged(caller, service, caplog, monkeypatch):
+def test_an_unknown_path_that_reports_success(caller, service, settings, monkeypatch):
     monkeypatch.setattr(django.core.handlers.exception, "get_exception_response", lambda *_: service.respond(200))
-    message = "has raised HTTPException" if service.engine else "has reached no handler"
-    with expect_report("logged", message, caplog), caller.debit():
-        assert caller.http.post("/enveloped").status_code == 200
+    settings.strict, message = (True, "has raised HTTPException") if service.engine else ("pedantic", "reached no handler")
+    with pytest.raises(assent.Error, match=message), caller.debit():
+        caller.http.post("/enveloped")
+    caller.check_rollback()
 
 
 @for_services("fastapi-psycopg")
-def test_a_middleware_that_replays_a_response_is_logged(caller, service, caplog, monkeypatch):
-    for report in "", "logged":
-        with expect_report(report, "has reached no handler", caplog), caller.debit():
-            assert caller.http.post("/hook").status_code == 200
-        monkeypatch.setattr("starlette.routing.Router.__call__", lambda _, *request: service.respond(200)(*request))
+@pytest.mark.parametrize("status", [200, 303])
+def test_pedantic_refuses_the_success_of_a_middleware(caller, service, settings, caplog, monkeypatch, status):
+    """It replays a response, or logs its refusal and redirects."""
+    def respond():
+        if status == 303:
+            with service.engine.begin() as connection:
+                connection.exec_driver_sql(UPDATE.format(caller.account))
+        return service.respond(status, Location="/login")
 
-
-@for_services("fastapi-psycopg")
-def test_a_middleware_that_logs_a_refusal_and_redirects_is_logged(caller, service, caplog, monkeypatch):
-    def refuse():
-        with service.engine.begin() as connection:
-            connection.exec_driver_sql(UPDATE.format(caller.account))
-        return service.respond(303, Location="/login")
-
-    service.then = lambda _: refuse()
-    for report in "", "logged":
-        with expect_report(report, "has reached no handler", caplog), caller.debit():
-            assert caller.http.post("/hook").status_code == 303
-        monkeypatch.setattr("starlette.routing.Router.__call__", lambda _, *request: refuse()(*request))
+    service.then = lambda _: respond()
+    for settings.strict, is_refused in ("pedantic", False), ("pedantic", True), (False, False):
+        with expect_refusal(is_refused, "has reached no handler", caplog), caller.debit():
+            caller.http.post("/hook")
+        monkeypatch.setattr("starlette.routing.Router.__call__", lambda _, *request: respond()(*request))
+    assert caller.read_balances() == (50, 102 if status == 303 else 100)
 
 
 @for_services("django-wsgi")
-def test_an_invalid_form_that_reports_success_is_logged(caller, service, caplog):
+def test_all_refuses_an_invalid_form_that_reports_success(caller, service, settings, caplog):
     class Order(django.forms.Form):
         count = django.forms.IntegerField()
 
-    for count, path, report in ("x", "/hook", "logged"), ("1", "/hook", ""), ("x", "/credit", ""):
-        service.then = lambda _: Order({"count": count}).is_valid() and None
-        with expect_report(report, "an invalid form", caplog), caller.debit():
-            assert caller.credit(path=path).status_code == 200
+    service.then = lambda _: Order({"count": count}).is_valid() and None
+    for count, path, settings.strict, is_refused in [("x", "/hook", "all", True), ("1", "/hook", "all", False),
+                                                     ("x", "/credit", "all", False), ("x", "/hook", False, False)]:
+        with expect_refusal(is_refused, "an invalid form", caplog), caller.debit():
+            caller.credit(path=path)
+    assert caller.read_balances() == (25, 125)
 
 
 @pytest.mark.parametrize("library", ["httpx", "async", "requests"])
-@pytest.mark.parametrize("has_written, attempts, report", [(False, 2, ""), (True, 1, "logged"), (True, 2, "refused")])
-def test_a_streamed_body_that_fails_after_the_vote(client, assent_node, caplog, library, has_written, attempts, report):
+@pytest.mark.parametrize("has_written, attempts, strict, is_refused", [
+    (False, 2, "pedantic", False), (True, 1, False, False), (True, 1, "pedantic", True), (True, 2, False, True)])
+def test_a_streamed_body_that_fails_after_the_vote(
+        client, assent_node, caplog, library, has_written, attempts, strict, is_refused):
     class Cut(http_server.BaseHTTPRequestHandler):
         def do_POST(self):
             self.send_response_only(200)
             self.send_header("Assent-Vote", f"{self.headers[HEADER][4:39]}=commit")
-            self.send_header(_unseen_writes.TABLES_HEADER if has_written else "Other", "*")
+            self.send_header(TABLES_HEADER if has_written else "Other", "*")
             self.send_header("Content-Length", "9")
             self.end_headers()
 
     async def read_async():
         async with assent.AsyncClient(assent_node.url) as own, create_http(url, kind=httpx.AsyncClient) as http:
-            async with own.transaction():
+            async with own.transaction(strict=strict):
                 for _ in range(attempts):
                     async with http.stream("POST", "/") as response:
                         with pytest.raises(httpx.TransportError):
@@ -148,33 +136,35 @@ def test_a_streamed_body_that_fails_after_the_vote(client, assent_node, caplog, 
         threading.Thread(target=server.serve_forever, args=[0.01]).start()
         stack.callback(server.shutdown)
         url = f"http://127.0.0.1:{server.server_port}"
-        with expect_report(report, "done its work", caplog):
+        with expect_refusal(is_refused, "done its work", caplog):
             if library == "async":
                 asyncio.run(read_async())
             elif library == "httpx":
-                with client.transaction(), create_http(url) as http:
+                with client.transaction(strict=strict), create_http(url) as http:
                     for _ in range(attempts):
                         with http.stream("POST", "/") as response:
                             pytest.raises(httpx.TransportError, response.read)
             else:
-                with client.transaction(), assent.requests.intercept(requests.Session(), url, key=KEY) as http:
+                with client.transaction(strict=strict), assent.requests.intercept(requests.Session(), url, key=KEY) as http:
                     http.trust_env = False
                     for _ in range(attempts):
                         pytest.raises(requests.RequestException, http.post(url, stream=True).json)
 
 
 @for_services("fastapi-psycopg")
-@pytest.mark.parametrize("mode, report", [("XA", ""), ("AT", "logged")])
-def test_the_lock_of_an_at_branch_over_a_request_is_logged(caller, service, caplog, mode, report):
-    with expect_report(report, "end before its requests commit", caplog), caller.debit(mode=mode):
+@pytest.mark.parametrize("mode, strict, is_refused", [("XA", "pedantic", False), ("AT", "pedantic", True), ("AT", True, False)])
+def test_pedantic_refuses_the_lock_of_an_at_branch_over_a_request(caller, service, caplog, mode, strict, is_refused):
+    with expect_refusal(is_refused, "end before its requests commit", caplog), caller.debit(mode=mode, strict=strict):
         servers.execute(caller.connection, READ.format(caller.account) + " for update")
         caller.credit()
+    assert caller.read_balances() == ((100, 100) if is_refused else (75, 125))
 
 
 @for_services("fastapi-psycopg", "fastapi-asyncpg", "django-wsgi")
-def test_an_error_before_the_vote_releases_the_locks(caller, service):
-    respond_in_turn(service, service.respond(307, Location="http://[host/x"))
-    caller.check_refusal("responded with 500")
+def test_an_error_before_the_vote_releases_the_locks(caller, service, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(_joined, "inspect_work", lambda _: 1 / 0)
+        caller.check_refusal("responded with 500")
     with caller.debit():
         caller.credit()
     assert caller.read_balances() == (75, 125)
@@ -234,13 +224,6 @@ def test_a_redirected_or_challenged_request_runs_once(caller, service, http):
     with caller.debit():
         assert [http.post(url, json=[1]).status_code for _ in range(2)] == [401, 200]
     assert caller.read_balances() == (0, 200)
-
-
-@for_services("fastapi-psycopg")
-def test_an_ignored_refusal_of_a_required_path_is_logged(caller, service, http, caplog):
-    for context, report in (contextlib.nullcontext, "logged"), (assent.outside, "logged"), (caller.debit, ""):
-        with expect_report(report, "was sent outside a transaction", caplog), context():
-            http.post(f"{service.url}/required/credit?id={caller.account}&amount=25")
 
 
 @for_services("fastapi-psycopg")
@@ -354,7 +337,7 @@ def test_connections_of_core_are_part_of_the_request(caller, service, caplog):
             assert await resolve(connection.scalar(read)) == before + 2
             (await resolve(session.get(Account, caller.account))).balance += 1
             await resolve(session.flush())
-            assert await resolve(connection.scalar(read)) == before  # with a warning
+            assert await resolve(connection.scalar(read)) == before  # on a connection of its own
             await resolve(connection.rollback())
             await resolve(session.commit())
             if is_async:
@@ -367,7 +350,7 @@ def test_connections_of_core_are_part_of_the_request(caller, service, caplog):
                 await resolve(connection.execute(sqlalchemy.insert(Account).values(id=secrets.token_hex(8), balance=0)))
 
     service.then = lambda _: work() if is_async else run(work())
-    with expect_report("logged", "is used beside a transaction", caplog), pytest.raises(KeyError), caller.debit():
+    with expect_refusal(False, "", caplog), pytest.raises(KeyError), caller.debit():
         assert caller.http.post("/hook").status_code == 200
         raise KeyError
     caller.check_rollback()
@@ -394,6 +377,20 @@ def run_locally(service, *transactions):
 
     found = service.found = []
     service.then = lambda _: work() if service.engine and service.engine.dialect.is_async else run(work())
+
+
+@pytest.fixture
+def callback_url():
+    """Accepts the compensations of steps."""
+    with servers.serve(lambda request: (200, DONE)) as url:
+        yield url
+
+
+@pytest.fixture
+def own_objects(monkeypatch):
+    """Other tests leave routines and triggers, so only those whose names begin with own_ count."""
+    sql = catalog.INDIRECT_OBJECTS.replace("limit", "and left(n, 4) = 'own_' limit")
+    monkeypatch.setattr(catalog, "INDIRECT_OBJECTS", sql)
 
 
 @pytest.fixture
@@ -433,11 +430,13 @@ def test_a_block_is_entered_once(client):
 
 
 @for_services("fastapi-psycopg")
-@pytest.mark.parametrize("path, body, report", [("credit", "<html>", "logged"), ("credit", "", ""), ("hook", "<html>", "")])
-def test_a_body_that_cannot_be_decoded_after_the_vote(caller, service, http, caplog, path, body, report):
+def test_a_body_that_cannot_be_decoded_after_the_vote(caller, service, http, caplog):
     service.then = lambda _: fastapi.Response(body)
-    with expect_report(report, "done its work", caplog), caller.debit():
-        pytest.raises(ValueError, http.post(f"{service.url}/{path}?id={caller.account}&amount=25").json)
+    for path, body, strict, is_refused in [("credit", "<html>", "pedantic", True), ("credit", "<html>", False, False),
+                                           ("credit", "", "pedantic", False), ("hook", "<html>", "pedantic", False)]:
+        with expect_refusal(is_refused, "done its work", caplog), caller.debit(strict=strict):
+            pytest.raises(ValueError, http.post(f"{service.url}/{path}?id={caller.account}&amount=25").json)
+    assert caller.read_balances() == (25, 150)
 
 
 @for_services("django-wsgi")

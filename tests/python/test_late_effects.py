@@ -3,8 +3,6 @@ import asyncio
 import concurrent.futures
 import contextlib
 import secrets
-import subprocess
-import sys
 
 import django.db
 import pytest
@@ -14,23 +12,22 @@ import sqlalchemy
 import stacks
 import test_outbox
 import test_propagation
-import test_responses
 from processes import until
 from servers import execute
 from sqlalchemy import orm
 from stacks import Account, DjangoAccount, expect_report
 from test_guard import UNSIGNED, make_request
-from test_propagation import KEY, for_services
+from test_propagation import KEY, expect_refusal, for_services
 
 import assent
 import assent.requests
 import assent.sqlalchemy
+from assent._base.blocking import run
 from assent._outbox import prepared as _outbox_prepared
 from assent._transactions import transaction as _transaction
-from assent._base.blocking import run
 
 client, service, caller = test_propagation.client, test_propagation.service, test_propagation.caller
-participant, receiver, remove_tables = test_responses.participant, test_outbox.receiver, test_outbox.remove_tables
+settings, receiver, remove_tables = test_propagation.settings, test_outbox.receiver, test_outbox.remove_tables
 
 
 def prepare_credit(client, bank, xid):
@@ -126,7 +123,7 @@ def test_a_message_of_one_of_two_joined_aliases_is_not_reported(assent_client, r
     run((layer := stacks.Django("psycopg", resources[0])).open())
     monkeypatch.setitem(django.db.connections.settings, "second", django.db.connections.settings[layer.handle])
     try:
-        with expect_report("", "a message commits inside", caplog), assent_client.transaction(wait=90) as tx:
+        with expect_refusal(False, "", caplog), assent_client.transaction(wait=90) as tx:
             for alias in layer.handle, "second":
                 tx.join("postgresql", alias)
                 DjangoAccount.objects.using(alias).create(id=secrets.token_hex(8), balance=0)
@@ -175,26 +172,31 @@ def test_the_hook_of_a_joined_request_waits_for_the_rest_of_the_commit(caller, s
     assert seen == [not report]
 
 
-@pytest.mark.parametrize("sql, report", [("SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE", "logged"),
-                                         ("set @@session.tx_isolation = 'SERIALIZABLE'", "logged"),
-                                         ("set session sql_notes = 1", "")])
-def test_an_isolation_level_that_comes_too_late_is_logged(assent_client, bank, caplog, sql, report):
-    connection = bank.connections[1]
-    UNSIGNED.create_table(connection)
-    with expect_report(report, "keeps the old level", caplog), assent_client.transaction() as tx:
-        tx.join("mariadb", connection)
-        execute(connection, sql)
-    with expect_report(report, "keeps the old level", caplog), UNSIGNED.enter(connection, make_request("action", bank.account)):
+@pytest.mark.parametrize("sql, strict, is_refused", [
+    ("SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE", "pedantic", True),
+    ("set @@session.tx_isolation = 'SERIALIZABLE'", "pedantic", True), ("set session sql_notes = 1", "pedantic", False),
+    ("set @@session.tx_isolation = 'SERIALIZABLE'", True, False)])
+def test_pedantic_refuses_an_isolation_level_that_comes_too_late(assent_client, bank, caplog, sql, strict, is_refused):
+    def write():
         execute(connection, sql)
         execute(connection, bank.sql(1))
 
+    connection, guard = bank.connections[1], assent.Guard(key=None, strict=strict)
+    guard.create_table(connection)
+    with expect_refusal(is_refused, "keeps the old level", caplog), assent_client.transaction(strict=strict, wait=90) as tx:
+        tx.join("mariadb", connection)
+        write()
+    with expect_refusal(is_refused, "keeps the old level", caplog), guard.enter(connection, make_request("action", bank.account)):
+        write()
+    bank.check(100, 100 if is_refused else 102)
 
-@pytest.mark.parametrize("way, report", [("plain", "logged"), ("atomic", "logged"), ("joined", ""), ("outside", "")])
-def test_a_hook_that_precedes_the_outcome_is_logged(assent_client, resources, caplog, way, report):
+
+@pytest.mark.parametrize("way", ["plain", "atomic", "joined", "outside"])
+def test_only_the_hook_of_a_joined_alias_waits_for_the_outcome(assent_client, resources, caplog, way):
     run((layer := stacks.Django("psycopg", resources[0])).open())
     ran = []
     try:
-        with expect_report(report, "runs before the outcome", caplog), assent_client.transaction() as tx:
+        with expect_refusal(False, "", caplog), assent_client.transaction() as tx:
             if way == "joined":
                 tx.join("postgresql", "bank")
             enclosures = {"atomic": lambda: django.db.transaction.atomic("bank"), "outside": assent.outside}
@@ -221,23 +223,16 @@ def defer_trigger(server, account, writes):
 
 
 @for_services("django-asgi")
-@pytest.mark.parametrize("writes, reads, report", [(True, True, "logged"), (True, False, ""), (False, True, "")])
-def test_a_joined_query_that_precedes_a_deferred_write_is_logged(caller, service, caplog, writes, reads, report):
-    django.db.connections.settings["joined"]["ATOMIC_REQUESTS"] = False
+@pytest.mark.parametrize("writes, reads, strict, is_refused", [
+    (True, True, "pedantic", True), (True, False, "pedantic", False), (False, True, "pedantic", False),
+    (True, True, True, False)])
+def test_a_joined_query_that_precedes_a_deferred_write(caller, service, settings, caplog, writes, reads, strict, is_refused):
+    django.db.connections.settings["joined"]["ATOMIC_REQUESTS"], settings.strict = False, strict
     service.then = lambda alias: reads and DjangoAccount.objects.using(alias).filter(id="").first()
-    with defer_trigger(service.server, caller.account, writes), expect_report(report, "deferred trigger of account", caplog):
-        with caller.debit():
+    with defer_trigger(service.server, caller.account, writes):
+        with expect_refusal(is_refused, "deferred trigger of account", caplog), caller.debit():
             caller.credit()
-
-
-@pytest.mark.parametrize("kind", ["django-alias-psycopg"])
-def test_a_guarded_views_query_that_precedes_a_deferred_write_is_logged(participant, caplog):
-    async def plan(participant, handle, open_block):
-        await test_responses.respond_inside(200)(participant, handle, open_block)
-        return 200, {"balance": await participant.read_elsewhere()}
-
-    with defer_trigger(participant.server, participant.account, True), expect_report("logged", "deferred trigger", caplog):
-        assert participant.call(plan) == 200
+    assert caller.read_balances() == ((100, 100) if is_refused else (75, 125))
 
 
 @for_services("fastapi-pymysql")
@@ -305,21 +300,6 @@ def test_an_async_session_that_chooses_its_engine_gets_the_joined_connection(ass
     bank.check(101, 100)
 
 
-@pytest.mark.parametrize("commits, goes_on, report", [(True, False, "logged"), (True, True, ""), (False, False, "")])
-def test_a_commit_of_the_session_just_before_an_exception_is_logged(assent_client, bank, caplog, commits, goes_on, report):
-    """As for the record of a failure, which a local transaction would keep."""
-    engine = sqlalchemy.create_engine(bank.servers[0].url, poolclass=sqlalchemy.NullPool)
-    with expect_report(report, "commit() has not kept", caplog), pytest.raises(KeyError):
-        with assent.sqlalchemy.begin(assent_client.transaction(wait=90), {Account: ("postgresql", engine)}) as session:
-            session.get(Account, bank.account).balance += 1
-            session.commit() if commits else session.flush()
-            if goes_on:
-                session.get(Account, bank.account).balance += 1
-                session.flush()
-            raise KeyError
-    bank.check(100, 100)
-
-
 @pytest.mark.parametrize("ending", ["exception", "flush", "refused", "commit"])
 def test_the_listeners_of_a_session_learn_of_the_global_rollback(assent_client, bank, ending):
     engine = sqlalchemy.create_engine(bank.servers[0].url, poolclass=sqlalchemy.NullPool)
@@ -341,7 +321,7 @@ def test_the_listeners_of_a_session_learn_of_the_global_rollback(assent_client, 
 
 
 @for_services("fastapi-psycopg")
-def test_a_rollback_listener_of_a_joined_request_is_logged(caller, service, caplog):
+def test_all_refuses_a_rollback_listener_of_a_joined_request(caller, service, settings, caplog):
     def write(_):
         with orm.Session(service.engine) as session, session.begin():
             if listens:
@@ -349,9 +329,10 @@ def test_a_rollback_listener_of_a_joined_request_is_logged(caller, service, capl
             session.get(Account, caller.account).balance += 1
 
     service.then = write
-    for listens in False, True:
-        with expect_report("logged" * listens, "after_rollback", caplog), caller.client.transaction(wait=90):
+    for listens, settings.strict, is_refused in (False, "all", False), (True, "all", True), (True, True, False):
+        with expect_refusal(is_refused, "after_rollback", caplog), caller.client.transaction(wait=90):
             caller.http.post("/hook")
+    assert caller.read_balances() == (100, 102)
 
 
 def test_an_interruption_after_the_commit_of_a_session_is_logged(assent_client, bank, caplog):
@@ -364,18 +345,6 @@ def test_an_interruption_after_the_commit_of_a_session_is_logged(assent_client, 
             session.get(Account, bank.account).balance += 1
             sqlalchemy.event.listen(engine, "checkin", close)
     bank.check(101, 100)
-
-
-def test_the_first_message_of_a_process_that_outlives_its_atomic_is_logged(assent_node, receiver):
-    program = """if True:
-        import sys, assent, django.conf, django.db.transaction
-        client = assent.Client(sys.argv[1], timeout=90)
-        django.conf.settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}})
-        with django.db.transaction.atomic():
-            client.message([assent.Step(sys.argv[2], "", 1)], wait=90)
-            django.db.transaction.set_rollback(True)"""
-    ended = subprocess.run([sys.executable, "-c", program, assent_node.url, receiver.url], capture_output=True, text=True)
-    assert ended.returncode == 0 and "stays although" in ended.stderr, ended.stderr
 
 
 def test_a_guard_table_that_hides_another_is_logged(postgresql, caplog):
@@ -402,13 +371,6 @@ def test_uvicorn_waits_for_the_hooks_of_joined_requests(client, resources, caplo
         stopped.result()
     until(lambda: len(events) == 2, "the hook has run")
     assert events == ["hook", "end"]
-
-
-def test_the_exit_of_a_process_names_the_hooks_for_which_it_waits():
-    """As in a worker of gunicorn, which is killed after its graceful timeout."""
-    program = "import threading, assent._databases.hook_threads as hooks; hooks.start_hooks(threading.main_thread().join, 'order-7')"
-    ended = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=120, check=True)
-    assert "waits for the hooks of 1 joined requests" in ended.stderr and "order-7" in ended.stderr
 
 
 @pytest.mark.parametrize("kind", ["wsgi", "asgi"])

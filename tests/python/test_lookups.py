@@ -6,6 +6,7 @@ import test_propagation
 from test_propagation import KINDS, for_services
 
 import assent
+from assent._databases.tables import hash_table
 
 caller, client, service = test_propagation.caller, test_propagation.client, test_propagation.service
 
@@ -32,6 +33,16 @@ def test_a_lookup_that_may_have_missed_a_write_rolls_back(caller, service):
     with pytest.raises(assent.Error, match="responded with 404"), caller.debit():
         caller.credit()
         find_nothing(service)
+        caller.http.get("/hook")
+    caller.check_rollback()
+
+
+@for_services("fastapi-psycopg", "fastapi-asyncpg", "django-asgi")
+def test_a_lookup_may_have_missed_the_write_of_a_caller_that_lists_only_tables(caller, service):
+    """As Java does for PostgreSQL."""
+    find_nothing(service)
+    with pytest.raises(assent.Error, match="responded with 404"), caller.debit() as tx:
+        tx._tables.add_unseen(hash_table(service.server.name, "account"))
         caller.http.get("/hook")
     caller.check_rollback()
 

@@ -3,10 +3,9 @@ import asyncio
 import concurrent.futures
 import contextlib
 import functools
-import queue
-import re
 import secrets
 import threading
+import types
 import wsgiref.simple_server
 
 import django.conf
@@ -16,7 +15,6 @@ import django.http
 import django.urls
 import django.utils.deprecation
 import fastapi
-import fastapi.testclient
 import httpx
 import pytest
 import requests
@@ -38,10 +36,12 @@ import assent.fastapi
 import assent.httpx
 import assent.requests
 from assent._base import blocking as _blocking
+from assent._base.inspection import check_strict
+from assent._base.scope import warn_once
 from assent._databases import local as _local
+from assent._databases.tables import check_policy
 from assent._services import joined as _joined, propagation as _propagation
 from assent._transactions import lock_waits as _lock_waits
-from assent._base.scope import warn_once
 
 KEY = "k" * 32
 HEADER = "Assent-Transaction"
@@ -51,6 +51,27 @@ KINDS = ["fastapi-psycopg", "fastapi-asyncpg", "fastapi-pymysql", "django-wsgi",
 
 def for_services(*kinds):
     return pytest.mark.parametrize("service", kinds, indirect=True)
+
+
+@contextlib.contextmanager
+def expect_refusal(is_refused, message, caplog):
+    """Otherwise assent must log nothing."""
+    warn_once.cache_clear()
+    caplog.clear()
+    with pytest.raises(assent.Error, match=message) if is_refused else contextlib.nullcontext():
+        yield
+    assert is_refused or [record.getMessage() for record in caplog.records if record.name == "assent"] == []
+
+
+@pytest.fixture
+def settings(monkeypatch):
+    """Those of the service's middleware, which a test may change between requests."""
+    def create(joined, client, keys, request, policy, strict, is_required):
+        original(joined, client, keys, request, check_policy(settings.policy), check_strict(settings.strict), is_required)
+
+    settings, original = types.SimpleNamespace(policy="warn", strict=False), _joined.JoinedRequest.__init__
+    monkeypatch.setattr(_joined.JoinedRequest, "__init__", create)
+    return settings
 
 
 class Envelope(django.utils.deprecation.MiddlewareMixin):
@@ -260,19 +281,16 @@ def test_a_failure_that_the_caller_ignores_rolls_both_back(caller, service):
 
 
 @for_services("fastapi-asyncpg", "django-asgi")
-def test_an_exception_that_becomes_a_successful_response(caller, service, monkeypatch, caplog):
+def test_an_exception_that_becomes_a_successful_response(caller, service, settings, caplog):
     def fail(_):
         raise error
 
-    service.then, error, create = fail, FileExistsError(), _joined.JoinedRequest.__init__
-    with monkeypatch.context() as patch:
-        patch.setattr(_joined.JoinedRequest, "__init__", lambda *arguments: create(*arguments[:-1], is_strict=True))
-        for error in [error, fastapi.HTTPException(418)][:2 if service.engine else 1]:
-            caller.check_refusal(f"has raised {type(error).__name__}, which became a successful response")
-    warn_once.cache_clear()
-    with caller.debit():
+    service.then, settings.strict = fail, True
+    for error in [FileExistsError(), fastapi.HTTPException(418)][:2 if service.engine else 1]:
+        caller.check_refusal(f"has raised {type(error).__name__}, which became a successful response")
+    settings.strict = False
+    with stacks.expect_report("logged", "the request may still commit", caplog), caller.debit():
         caller.credit()
-    assert "the request may still commit" in caplog.text
 
 
 @for_services("fastapi-psycopg", "django-asgi")
@@ -384,24 +402,24 @@ def test_an_own_try_needs_no_vote(client, xid):
 
 
 @for_services("fastapi-psycopg")
-def test_a_request_from_a_thread_without_the_context_is_flagged_or_refused(caller):
+def test_only_the_diagnostics_refuse_a_request_from_a_thread_without_the_context(caller, caplog):
     def credit():
         with contextlib.suppress(assent.Error):
             caller.credit()
 
     with stacks.Workers() as workers:
         for way in workers.WAYS:
-            with pytest.raises(assent.Error, match="a thread's write to the service"), caller.debit(strict=True):
+            with pytest.raises(assent.Error, match="a thread's write to the service"), caller.debit(strict="all"):
                 workers.run(way, credit)
             caller.check_rollback()
-        with pytest.raises(KeyError), caller.debit():
+        with expect_refusal(False, "", caplog), pytest.raises(KeyError), caller.debit(strict=True):
             workers.run("pool", credit)
             raise KeyError
     until(lambda: caller.read_balances() == (100, 125), "the request has committed by itself")
-    caller.check_rollback(125, "HEURISTIC")
+    caller.check_rollback(125)
 
 
-def test_other_hosts_get_no_header(client, caplog):
+def test_other_hosts_get_no_header(client):
     seen = {}
 
     def respond(request):
@@ -413,29 +431,10 @@ def test_other_hosts_get_no_header(client, caplog):
         with pytest.raises(assent.Error, match="redirected to third"), client.transaction():
             for url in others:
                 http.get(url, headers={HEADER: "copied from an incoming request"})
-            warn_once.cache_clear()
-            assert "not listed" not in caplog.text and http.post(others[0]) and "not listed" in caplog.text
+            http.post(others[0])
             http.get("http://BANK:80/api/pay")
             http.post("http://bank/api/pay")
     assert seen == dict.fromkeys([*others, "http://third/"], False) | {"http://bank/api/pay": True}
-
-
-def test_a_queues_worker_that_calls_a_service_during_a_transaction_is_logged(client, caplog):
-    def work():
-        for context in contextlib.nullcontext, assent.outside, contextlib.nullcontext:
-            requested.get(timeout=120)
-            with context():
-                http.post("/")
-            done.put(caplog.text.count("a thread without a request has written to the service queued"))
-
-    requested, done = queue.Queue(), queue.Queue()
-    with create_http("http://queued", transport=httpx.MockTransport(lambda _: httpx.Response(200))) as http:
-        (worker := threading.Thread(target=work)).start()
-        for block, warnings in (contextlib.nullcontext, 0), (client.transaction, 0), (client.transaction, 1):
-            with block():
-                requested.put(None)
-                assert done.get(timeout=120) == warnings
-        worker.join()
 
 
 @pytest.mark.parametrize("setting", ["transaction read only", "search_path = pg_catalog"])
@@ -446,11 +445,11 @@ def test_a_branch_that_cannot_write_its_guard_row_fails_with_the_cause(client, p
             connection.execute(f"set {setting}")
 
 
-def test_a_failed_bulk_insert_in_a_branch_is_reported(client, mariadb, resources, caplog):
+def test_pedantic_refuses_a_branch_with_a_failed_bulk_insert(client, mariadb, resources, caplog):
     mariadb.run("create or replace table card (id int primary key)")
-    for checks, report in (1, ""), (0, "logged"):
-        with contextlib.closing(mariadb.connect()) as connection, stacks.expect_report(report, "unique_checks", caplog):
-            with client.transaction() as tx:
+    for checks, strict, is_refused in (1, "pedantic", False), (0, "pedantic", True), (0, True, False):
+        with contextlib.closing(mariadb.connect()) as connection, expect_refusal(is_refused, "unique_checks", caplog):
+            with client.transaction(strict=strict) as tx:
                 tx.join("mariadb", connection)
                 servers.execute(connection, f"set unique_checks = {checks}, foreign_key_checks = {checks}")
                 with pytest.raises(Exception, match=r"1062|1180"):
@@ -480,8 +479,9 @@ def test_settings_are_checked(monkeypatch, client):
 
 
 @for_services(*KINDS)
-def test_a_required_path_refuses_a_request_without_a_transaction(caller, service):
-    refused = caller.credit(path="/required/credit")
+def test_a_required_path_refuses_a_request_without_a_transaction(caller, service, caplog):
+    with stacks.expect_report("logged", "If its caller ignores that", caplog):
+        refused = caller.credit(path="/required/credit")
     assert (refused.status_code, service.calls) == (400, 0) and "requires a transaction" in refused.headers["Assent-Refusal"]
     assert "remove the path" in caller.http.post("/required/credit", headers={"Assent-Op": "action"}).text
     with caller.debit():
@@ -489,64 +489,36 @@ def test_a_required_path_refuses_a_request_without_a_transaction(caller, service
     assert caller.read_balances() == (75, 125)
 
 
-@pytest.fixture(params=[(None, "logged"), (["/credits"], "logged"), (["optional:/credits"], "logged"), ([], ""),
-                        (["optional:/credit", "optional:/hook"], "")], ids=str)
-def report_of_paths(request, monkeypatch):
-    monkeypatch.setitem(globals(), "REQUIRED", request.param[0])
-    return request.param[1]
+@pytest.fixture(params=[None, [], ["/credits"], ["optional:/credit"], ["optional:/required/credit", "/required/**"],
+                        ["/required/credit", "optional:/required/credit"]], ids=str)
+def paths(request, monkeypatch):
+    monkeypatch.setitem(globals(), "REQUIRED", request.param)
+    return request.param or []
 
 
 @for_services("fastapi-asyncpg", "django-wsgi")
-def test_a_changing_request_to_a_path_that_is_not_listed_is_logged(report_of_paths, caller, service, caplog):
-    with stacks.expect_report(report_of_paths, "does not require a transaction", caplog), caller.debit():
-        caller.credit()
-    with stacks.expect_report(report_of_paths if REQUIRED else "", "has no transaction", caplog):
+def test_an_optional_path_is_like_an_unlisted_one_and_weakens_no_required_one(paths, caller, caplog):
+    with expect_refusal(False, "", caplog):
+        with caller.debit():
+            caller.credit()
+            assert caller.http.post("/hook").status_code == 200
         assert caller.credit().status_code == 200
     assert caller.read_balances() == (75, 150)
-    service.then = lambda _: None
-    for method, report in ("POST", report_of_paths), ("GET", ""):
-        with stacks.expect_report(report, "without a write or a step", caplog), caller.client.transaction():
-            caller.http.request(method, "/hook")
-    for method, headers in ("GET", {}), ("POST", {"Assent-Op": "action"}):
-        with stacks.expect_report("", "has no transaction", caplog):
-            assert caller.http.request(method, "/hook", headers=headers).status_code == 200
-
-
-def test_the_warning_of_a_path_that_is_not_listed_names_its_entry(client, caplog):
-    def post(paths, **settings):
-        app, mounted, router = fastapi.FastAPI(), fastapi.FastAPI(), fastapi.APIRouter()
-        router.post("/items/{number:int}/take")(lambda number: None)
-        for owner, prefix in (app, "/v1"), (app, "/v2"), (mounted, ""):
-            owner.include_router(router, prefix=prefix)
-        app.mount("/sub", mounted)
-        for owner in app, mounted:
-            owner.add_middleware(assent.fastapi.JoinMiddleware, engines={"a": sqlalchemy.create_engine("sqlite://")},
-                                 client=client, key=KEY, required=settings.get("outer" if owner is app else "inner", ["/a"]))
-        with stacks.expect_report("", "never", caplog), fastapi.testclient.TestClient(app) as http:
-            assert [http.post(path).status_code for path in paths] == [200] * len(paths)
-        return re.findall(r"POST (\S+) has no transaction", caplog.text)
-
-    paths = [f"/{prefix}/items/{number}/take" for prefix in ("v1", "v2", "sub") for number in (1, 2)]
-    entries = post(paths)
-    assert entries == ["/v1/items/*/take", "/v2/items/*/take", "/sub/items/*/take"]
-    assert post(paths, outer=[f"optional:{entry}" for entry in entries]) == []
-    assert post(paths, inner=["optional:/items/*/take"]) == entries[:2]
-    assert len(post([f"/v1/items/0{number}/take" for number in range(30)])) == _propagation.ENTRIES_MAX
+    assert caller.credit(path="/required/credit").status_code == (400 if "optional:/required/credit" in paths else 200)
 
 
 @for_services("fastapi-psycopg", "fastapi-pymysql")
-def test_a_session_of_a_request_that_is_closed_without_a_commit(caller, service, monkeypatch, caplog):
+def test_a_session_of_a_request_that_is_closed_without_a_commit(caller, service, settings, caplog):
     def use_session(first):
         first.commit()
         with orm.Session(service.engine) as session:
             session.execute(sqlalchemy.text(sql.format(caller.account)))
 
-    service.then, create = use_session, _joined.JoinedRequest.__init__
+    service.then = use_session
     service.server.run(ROUTINES[service.server.name][0])
-    for sql, is_strict, report in [(UPDATE, True, "refused"), ("select credit('{}')", True, "refused"), (READ, True, ""),
-                                   (UPDATE, False, "logged")]:
-        with monkeypatch.context() as patch, stacks.expect_report(report, "a session was closed", caplog), caller.debit():
-            patch.setattr(_joined.JoinedRequest, "__init__", lambda *arguments: create(*arguments[:-1], is_strict))
+    for sql, settings.strict, report in [(UPDATE, True, "refused"), ("select credit('{}')", True, "refused"),
+                                         (READ, True, ""), (UPDATE, False, "logged")]:
+        with stacks.expect_report(report, "a session was closed", caplog), caller.debit():
             caller.credit()
     assert caller.read_balances() == (50, 150)
 
@@ -637,8 +609,7 @@ def test_a_lock_wait_ends_at_the_deadline(caller, service):
 
 
 @for_services("fastapi-psycopg", "fastapi-pymysql")
-def test_a_synchronous_session_in_the_event_loop_waits_for_another_process(caller, service, caplog):
-    warn_once.cache_clear()
+def test_a_synchronous_session_in_the_event_loop_waits_for_another_process(caller, service):
     with contextlib.closing(service.server.connect()) as holder:
         servers.execute(holder, f"update account set balance = 0 where id = '{caller.account}'")
         (timer := threading.Timer(2.5, holder.rollback)).start()
@@ -647,7 +618,7 @@ def test_a_synchronous_session_in_the_event_loop_waits_for_another_process(calle
                 caller.credit(path="/in-loop")
         finally:
             timer.join()
-    assert caller.read_balances() == (75, 125) and "stops the entire service" in caplog.text
+    assert caller.read_balances() == (75, 125)
 
 
 @for_services("fastapi-psycopg")
@@ -665,34 +636,20 @@ def test_only_a_try_may_commit_a_guard_of_its_own(caller, service, sqlite):
 
 
 @for_services("fastapi-psycopg")
-def test_a_thread_without_the_requests_context_flags_a_rollback(caller, service, caplog):
+def test_only_the_diagnostics_refuse_a_write_of_a_thread_without_the_requests_context(caller, service, settings, caplog):
     def create_account():
-        with service.engine.begin() as connection:
-            connection.execute(sqlalchemy.insert(Account).values(id=secrets.token_hex(8), balance=0))
-
-    def create_deliberately():
-        with assent.outside():
-            create_account()
-
-    def use_queue(_):
-        requested.set()
-        waiting.result()
+        with context(), service.engine.begin() as connection:
+            connection.execute(sqlalchemy.insert(Account).values(id=name, balance=0))
 
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        for work, outcome in (create_deliberately, ""), (create_account, "HEURISTIC"):
-            service.then = lambda _: pool.submit(work).result()
-            with pytest.raises(KeyError), caller.debit():
-                assert caller.credit().status_code == 200
-                raise KeyError
-            caller.check_rollback(outcome=outcome)
-        with caller.debit() as tx:
-            caller.credit()
-        assert (tx.state.status, tx.state.outcome) == ("COMMITTED", "")
-        requested, service.then = threading.Event(), use_queue
-        waiting = pool.submit(lambda: requested.wait(120) and create_account())
-        with caller.debit():
-            caller.credit()
-    assert sum("a thread without a request" in message for message in caplog.messages) == 1
+        service.then = lambda _: pool.submit(create_account).exception() and None
+        for settings.strict, context, is_refused in [("all", contextlib.nullcontext, True), ("all", assent.outside, False),
+                                                     (True, contextlib.nullcontext, False)]:
+            name = secrets.token_hex(8)
+            with expect_refusal(is_refused, "a thread's write to", caplog), caller.debit():
+                caller.credit()
+            assert bool(service.server.run("select 1 from account where id = %s", [name])) != is_refused
+    assert caller.read_balances() == (50, 150)
 
 
 @for_services("fastapi-psycopg", "fastapi-pymysql")

@@ -9,40 +9,34 @@ import pymysql
 import pytest
 import servers
 import sqlalchemy
-import test_strict_all
+import test_joined_requests
 from django.db import connections
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
 from stacks import Account, DjangoAccount, enter, expect_report, resolve
 from test_joined_requests import run_locally
-from test_propagation import KINDS, for_services
+from test_propagation import KINDS, expect_refusal, for_services
 from test_scope import UPDATE
 
-from assent._databases import local as _local, sql_text as _sql_text
-from assent._diagnostics import unseen_writes as _unseen_writes
 from assent._base.blocking import run
-from assent._base.scope import warn_once
+from assent._databases.local import open_local
+from assent._databases.tables import ANY
+from assent._diagnostics import catalog
+from assent._diagnostics.sql_patterns import read_locked_row
 
-caller, client, service = test_strict_all.caller, test_strict_all.client, test_strict_all.service
-settings = test_strict_all.settings
+caller, client, service = test_joined_requests.caller, test_joined_requests.client, test_joined_requests.service
+own_objects, settings = test_joined_requests.own_objects, test_joined_requests.settings
 UNSEEN = "does not see that change"
 
 
-@pytest.fixture(autouse=True)
-def hide_indirect_objects(monkeypatch):
-    """Other tests leave routines and views."""
-    monkeypatch.setattr(_unseen_writes, "is_indirect", {})
-    monkeypatch.setattr(_unseen_writes, "INDIRECT_OBJECTS", _unseen_writes.INDIRECT_OBJECTS.replace("limit 1", "limit 0"))
-
-
 def test_the_triggers_of_an_enrolled_table_are_no_indirect_objects(resources):
-    sql = _unseen_writes.INDIRECT_OBJECTS.replace("1 as assent_found", "n").replace("limit 0", "").replace("?", "'assent'")
+    sql = catalog.INDIRECT_OBJECTS.replace("1 as assent_found", "n").replace("limit 1", "").replace("?", "'assent'")
     assert resources[0].run("select 1 from information_schema.triggers where trigger_name like 'RI_assent%'")
     assert [name for name, in resources[0].run(sql.format("current_schema()")) if "assent_at" in name] == []
 
 
 @for_services(*KINDS)
-def test_two_requests_may_lock_and_change_different_rows(caller, service, settings, monkeypatch, caplog):
+def test_two_requests_may_lock_and_change_different_rows(caller, service, settings, own_objects, caplog):
     async def credit(alias):
         if service.engine is None:
             account = DjangoAccount.objects.using(alias).select_for_update().get(id=name)
@@ -55,31 +49,33 @@ def test_two_requests_may_lock_and_change_different_rows(caller, service, settin
     service.server.run("insert into account values (%s, 100)", [other := secrets.token_hex(8)])
     service.then = credit if "async" in service.kind else lambda alias: run(credit(alias))
     settings.strict = "all"
-    monkeypatch.setattr(_unseen_writes, "name_site", None)  # it is slow, and only a report needs it
-    with expect_report("", "do both in one request", caplog), caller.client.transaction(wait=90):
+    with expect_refusal(False, "", caplog), caller.client.transaction(wait=90):
         for name in caller.account, other:
             assert caller.http.post("/hook").status_code == 200
     assert service.server.balance(caller.account) == service.server.balance(other) == 101
 
 
 @for_services("fastapi-asyncpg", "django-asgi")
-def test_any_other_statement_may_miss_a_row(caller, service, caplog):
-    locking, name = "select balance from account where {} for update", caller.account
-    for statement, report in [
-            (UPDATE.format(name), ""), (locking.format(f"id = '{name}' and balance > 0"), ""),
-            (UPDATE.format("{0}"), "logged"), (locking.format("id = '{0}'"), "logged"),
-            (locking.format(f"id in ('{name}', '{{0}}')"), "logged"), (f"select 1 from account where id = '{name}'", "logged"),
-            (locking.format("balance = 100").replace(" for", " limit 1 for"), "logged")]:
+def test_any_other_statement_may_miss_a_row(caller, service, settings, own_objects, caplog):
+    locking, name, settings.policy = "select balance from account where {} for update", caller.account, "refuse"
+    for statement, is_refused in [
+            (UPDATE.format(name), False), (locking.format(f"id = '{name}' and balance > 0"), False),
+            (UPDATE.format("{0}"), True), (locking.format("id = '{0}'"), True),
+            (locking.format(f"id in ('{name}', '{{0}}')"), True), (f"select 1 from account where id = '{name}'", True),
+            (locking.format("balance = 100").replace(" for", " limit 1 for"), True)]:
         new = secrets.token_hex(8)
-        with expect_report(report, UNSEEN, caplog), caller.client.transaction(wait=90):
+        with expect_refusal(is_refused, UNSEEN, caplog), caller.client.transaction(wait=90):
             for sql in f"insert into account values ('{new}', 100)", statement.format(new):
                 run_locally(service, [sql])
-                assert caller.http.post("/hook").status_code == 200
+                caller.http.post("/hook")
 
 
 @for_services("django-wsgi", "django-asgi")
-@pytest.mark.parametrize("way, report", [("new", ""), ("deleted", "logged"), ("no key", "logged"), ("query", "logged")])
-def test_a_forms_check_of_a_unique_field_leaves_a_conflict_to_the_key(caller, service, monkeypatch, caplog, way, report):
+@pytest.mark.parametrize("way, policy, report", [
+    ("new", "warn", ""), ("query", "warn", "logged"), ("new", "refuse", ""), ("deleted", "refuse", "refused"),
+    ("no key", "refuse", "refused"), ("query", "refuse", "refused")])
+def test_a_forms_check_of_a_unique_field_leaves_a_conflict_to_the_key(
+        caller, service, settings, own_objects, monkeypatch, caplog, way, policy, report):
     def add(_):
         form = django.forms.modelform_factory(DjangoAccount, fields="__all__")({"id": name, "balance": 7})
         if not DjangoAccount.objects.filter(id=name).exists() if way == "query" else form.is_valid():
@@ -87,8 +83,9 @@ def test_a_forms_check_of_a_unique_field_leaves_a_conflict_to_the_key(caller, se
 
     monkeypatch.setattr(django.db.router, "routers", [types.SimpleNamespace(
         db_for_read=lambda *_, **__: "joined", db_for_write=lambda *_, **__: "joined")])
-    monkeypatch.setattr(_unseen_writes, "unique_keys", {(service.server.name, "account"): []} if way == "no key" else {})
-    name = caller.account if way == "deleted" else secrets.token_hex(8)
+    if way == "no key":
+        monkeypatch.setattr(catalog, "KEYS", f"{catalog.KEYS} limit 0")
+    name, settings.policy = caller.account if way == "deleted" else secrets.token_hex(8), policy
     run_locally(service, [f"delete from account where id = '{caller.account}'"])
     with expect_report(report, UNSEEN, caplog), caller.client.transaction(wait=90):
         caller.http.post("/hook")
@@ -97,7 +94,7 @@ def test_a_forms_check_of_a_unique_field_leaves_a_conflict_to_the_key(caller, se
 
 
 @for_services("fastapi-psycopg", "django-asgi")
-def test_a_statement_on_the_drivers_connection_has_no_count(caller, service, caplog):
+def test_a_statement_on_the_drivers_connection_has_no_count(caller, service, settings, own_objects, caplog):
     def update(alias):
         if service.engine is None:
             connections[alias].connection.cursor().execute(UPDATE.format(new))
@@ -107,7 +104,8 @@ def test_a_statement_on_the_drivers_connection_has_no_count(caller, service, cap
                 connection.connection.cursor().execute(UPDATE.format(new))
 
     run_locally(service, [f"insert into account values ('{(new := secrets.token_hex(8))}', 100)"])
-    with expect_report("logged", UNSEEN, caplog), caller.client.transaction(wait=90):
+    settings.policy = "refuse"
+    with expect_refusal(True, UNSEEN, caplog), caller.client.transaction(wait=90):
         caller.http.post("/hook")
         service.then = update
         caller.http.post("/hook")
@@ -121,11 +119,9 @@ def test_only_unique_keys_are_looked_up(request, name):
     engine = sqlalchemy.create_engine(server.url, poolclass=sqlalchemy.NullPool)
     with contextlib.ExitStack() as stack:
         stack.callback(server.run, "drop table shelf")
-        local = run(_local.open_local(stack.enter_context(engine.connect())))
+        local = run(open_local(stack.enter_context(engine.connect())))
         stack.callback(lambda: run(local.release()))
-        rows = run(_unseen_writes.read_catalog(local, _unseen_writes.KEYS.format("shelf"), ""))
-    keys = sorted(sorted(column for _, other, column in rows if other == one) for one in {row[1] for row in rows})
-    assert keys == [["a", "b"], ["code"]]
+        assert sorted(map(sorted, run(catalog.list_unique_keys(local, "shelf")))) == [["a", "b"], ["code"]]
 
 
 @pytest.mark.parametrize("text, expected", [
@@ -137,75 +133,53 @@ def test_only_unique_keys_are_looked_up(request, name):
     ("update t set c = u.c from t u where t.a = 1", None), ("update t set c = 1 where a = 1; delete from t", None),
     ("select * from t join u on true where a = 1 for update", None), ("insert into t values (1)", None)])
 def test_the_columns_by_which_a_statement_locks(text, expected):
-    assert _sql_text.read_locked_row(text) == expected
+    assert read_locked_row(text) == expected
 
 
-@for_services("fastapi-psycopg")
-def test_a_harmless_statement_does_not_use_up_the_warning_of_its_table(caller, service, caplog):
-    def list_accounts(_):
-        with orm.Session(service.engine) as session:
-            session.scalars(sqlalchemy.select(Account.id)).all()
-
-    def count_accounts(_):
-        with orm.Session(service.engine) as session:
-            session.scalar(sqlalchemy.select(sqlalchemy.func.count(Account.id)))
-
-    warn_once.cache_clear()
-    with caller.debit():
-        caller.credit()
-        for service.then in list_accounts, count_accounts, count_accounts:
-            caller.http.post("/hook")
-    sites = [record.message.split()[3] for record in caplog.records if UNSEEN in record.message]
-    assert sites == [f"{__name__}:{one.__code__.co_firstlineno + 2}" for one in (list_accounts, count_accounts)]
-
-
-@for_services(*KINDS)
-def test_a_view_stands_only_for_its_tables(caller, service, monkeypatch, caplog):
+@for_services("fastapi-asyncpg", "django-wsgi")
+def test_a_view_stands_only_for_its_tables(caller, service, settings, own_objects, caplog):
     def run_all(*statements):
-        """A tuple is a statement of the caller, which stands for a process that knows no views."""
+        """A tuple is a statement of the caller, which knows no views without the diagnostics."""
         with caller.client.transaction(wait=90) as tx:
             if any(isinstance(sql, tuple) for sql in statements):
                 tx.join(server.name, connection)
             for sql in statements:
                 if isinstance(sql, tuple):
-                    with monkeypatch.context() as patch:
-                        patch.setattr(_unseen_writes, "views", {})
-                        servers.execute(connection, *sql)
+                    servers.execute(connection, *sql)
                 else:
                     run_locally(service, [sql])
-                    assert caller.http.post("/hook").status_code == 200
+                    caller.http.post("/hook")
 
     server, insert, read = service.server, "insert into {} values (1)".format, "select count(*) from {}".format
     for sql in ("create table pen (id int)", "create table ink (id int)", "create view pens as select * from pen",
                 "create view all_pens as select * from pens", "create view inks as select * from ink",
                 "create view kits as select a.id from ink a, pen b where a.id = b.id"):
         server.run(sql)
-    monkeypatch.setattr(_unseen_writes, "table_hashes", {})
-    only_own = _unseen_writes.INDIRECT_OBJECTS.replace("limit 0", "and n = 'pens' limit 1")
-    monkeypatch.setattr(_unseen_writes, "INDIRECT_OBJECTS", only_own)
+    settings.strict, message = "all", "do both in one request"
     try:
         with contextlib.closing(server.connect()) as connection:
-            for first, second, report in [
-                    ("pen", "ink", ""), ("pen", "inks", ""), ("pens", "ink", ""), ("all_pens", "inks", ""),
-                    ("pen", "pens", "logged"), ("pen", "all_pens", "logged"), ("pen", "kits", "logged"),
-                    ("ink", "kits", "logged"), ("all_pens", "pen", "logged"), ("pens", "kits", "logged")]:
+            for first, second, is_refused in [
+                    ("pen", "ink", False), ("pen", "inks", False), ("pens", "ink", False), ("all_pens", "inks", False),
+                    ("pen", "pens", True), ("pen", "all_pens", True), ("pen", "kits", True),
+                    ("ink", "kits", True), ("all_pens", "pen", True), ("pens", "kits", True)]:
                 write, query = insert(first), read(second)
-                for statements in (write, query), ((write,), query), (write, (query,)):
-                    with expect_report(report, "do both in one request", caplog):
+                for statements in (write, query), ((write,), query):
+                    with expect_refusal(is_refused, message, caplog):
                         run_all(*statements)
+                with expect_report("logged" * is_refused, message, caplog):
+                    run_all(write, (query,))
     finally:
         server.run("drop view kits, inks, all_pens, pens")
         server.run("drop table pen, ink")
 
 
 @pytest.mark.parametrize("name", ["postgresql", "mariadb", "mysql"])
-def test_the_tables_of_a_view_are_read_from_the_catalog(request, monkeypatch, name):
+def test_the_tables_of_a_view_are_read_from_the_catalog(request, name):
     def list_views(connection):
         with contextlib.closing(connection):
-            return run(_unseen_writes.list_views(run(_local.open_local(connection)), is_due=True))
+            return run(catalog.list_views(run(open_local(connection))))
 
     server, join = request.getfixturevalue(name), "cross join" if name == "postgresql" else "straight_join"
-    monkeypatch.setattr(_unseen_writes, "views", {})
     with contextlib.ExitStack() as stack:
         def create(kind, name, definition=""):
             server.run(f"create {kind} {name} {definition}")
@@ -219,9 +193,9 @@ def test_the_tables_of_a_view_are_read_from_the_catalog(request, monkeypatch, na
         if name == "postgresql":
             create("function", "count_lids()", "returns bigint language sql as 'select count(*) from lid'")
             create("view", "hidden", "as select id, count_lids() from cup")
-            assert list_views(server.connect())["hidden"] == {"hidden", "cup", _unseen_writes.ANY}
+            assert list_views(server.connect())["hidden"] == {"hidden", "cup", ANY}
         else:
             create("user", "viewer@'127.0.0.1'")
             server.run("grant select on bank.* to viewer@'127.0.0.1'")
             connection = pymysql.connect(host="127.0.0.1", port=server.port, user="viewer", database="bank", ssl_disabled=True)
-            assert list_views(connection)["odd"] == {"odd", _unseen_writes.ANY}
+            assert list_views(connection)["odd"] == {"odd", ANY}

@@ -1,9 +1,8 @@
-"""Each rule that only warns is an error with strict="all", and can be declared intended."""
+"""What strict="all" refuses commits silently without it, and can be declared intended."""
 import contextlib
 import functools
 import secrets
 import threading
-import time
 import types
 
 import django.db
@@ -17,26 +16,20 @@ import test_joined_requests
 from django.core.cache import cache
 from django.db import connections, transaction
 from processes import until
-from stacks import DjangoAccount, expect_report
-from test_propagation import HEADER, KEY, create_http, for_services
+from stacks import DjangoAccount
+from test_propagation import HEADER, KEY, create_http, expect_refusal, for_services
 from test_scope import READ, UPDATE
 
 import assent
 import assent.fastapi
-from assent._base import scope as _scope
-from assent._diagnostics import unseen_writes as _unseen_writes
-from assent._services import joined as _joined, propagation as _propagation
+from assent._base.inspection import check_strict
+from assent._databases.tables import hash_table
+from assent._services import propagation as _propagation
 
 caller, client, service = test_joined_requests.caller, test_joined_requests.client, test_joined_requests.service
-no_atomic_requests = test_joined_requests.no_atomic_requests
-MODES = [(False, False, "logged"), (True, False, "logged"), ("all", False, "refused"), ("all", True, "")]
-
-
-@pytest.fixture
-def settings(monkeypatch):
-    settings, create = types.SimpleNamespace(policy="warn", strict=False), _joined.JoinedRequest.__init__
-    monkeypatch.setattr(_joined.JoinedRequest, "__init__", lambda *given: create(*given[:-2], settings.policy, settings.strict))
-    return settings
+no_atomic_requests, own_objects = test_joined_requests.no_atomic_requests, test_joined_requests.own_objects
+callback_url, settings = test_joined_requests.callback_url, test_joined_requests.settings
+MODES = [(True, False, ""), ("all", False, "refused"), ("all", True, "")]
 
 
 def run_local(service, *statements):
@@ -121,10 +114,9 @@ def test_the_rules_of_a_joined_request(caller, service, settings, no_atomic_requ
                   ("writes to the cache", False, write_cache)]
     for message, needs_policy, handler in rules:
         for settings.strict, is_declared, report in MODES:
-            _unseen_writes.outside_tables.clear()
             settings.policy = "allow" if is_declared and needs_policy else "warn"
             service.then, before = lambda _: handler() and None, service.server.balance(caller.account)
-            with expect_report(report, message, caplog), caller.client.transaction(wait=90):
+            with expect_refusal(report, message, caplog), caller.client.transaction(wait=90):
                 caller.http.post("/hook")
             assert service.server.balance(caller.account) == before + (report != "refused"), message
     settings.policy, service.then = "warn", lambda _: run_beside(service, False, add_key()) or write()  # as an audit log
@@ -145,7 +137,7 @@ def test_a_success_after_the_only_write_has_failed(caller, service, settings, no
     service.then = decline
     for settings.strict, is_declared, report in MODES:
         settings.policy = "allow" if is_declared else "warn"
-        with expect_report(report, "has left no write", caplog), caller.client.transaction(wait=90):
+        with expect_refusal(report, "has left no write", caplog), caller.client.transaction(wait=90):
             caller.http.post("/hook")
 
 
@@ -159,33 +151,31 @@ def test_a_success_without_a_write_on_a_required_path(caller, service, settings,
         run_local(service, READ.format(caller.account))
 
     settings.strict, service.then = "all", read
-    with expect_report("", "has changed no row", caplog), caller.client.transaction(wait=90):
+    with expect_refusal(False, "has changed no row", caplog), caller.client.transaction(wait=90):
         caller.http.post("/hook")
     monkeypatch.setattr(_propagation.RequiredPaths, "match", lambda *_, **__: True)
     for settings.strict, is_declared, report in MODES:
         settings.policy = "allow" if is_declared else "warn"
-        with expect_report(report, "has changed no row", caplog), caller.client.transaction(wait=90):
+        with expect_refusal(report, "has changed no row", caplog), caller.client.transaction(wait=90):
             caller.http.post("/hook")
     settings.policy = "warn"
     for method, service.then in ("GET", read), ("POST", declare), ("POST", lambda _: run_local(
             service, UPDATE.format(caller.account))):
-        with expect_report("", "has changed no row", caplog), caller.client.transaction(wait=90):
+        with expect_refusal(False, "has changed no row", caplog), caller.client.transaction(wait=90):
             caller.http.request(method, "/hook")
-    with expect_report("logged", "If its caller ignores that", caplog):
-        assert caller.http.post("/hook").status_code == 400
 
 
-@for_services("fastapi-psycopg", "fastapi-pymysql")
-def test_a_write_beside_a_reading_session_is_a_change(caller, service, monkeypatch, caplog):
+@for_services("fastapi-psycopg")
+def test_a_write_beside_a_reading_session_is_a_change(caller, service, settings, monkeypatch, caplog):
     def write(_):
         with sqlalchemy.orm.Session(service.engine) as reader:
             reader.execute(sqlalchemy.text(READ.format(caller.account)))
             with sqlalchemy.orm.Session(service.engine) as writer, writer.begin():
                 writer.execute(sqlalchemy.text(UPDATE.format(caller.account)))
 
-    service.then = write
+    service.then, settings.strict = write, "all"
     monkeypatch.setattr(_propagation.RequiredPaths, "match", lambda *_, **__: True)
-    with expect_report("", "has changed no row", caplog), caller.client.transaction(wait=90):
+    with expect_refusal(False, "has changed no row", caplog), caller.client.transaction(wait=90):
         caller.http.post("/hook")
     assert caller.read_balances() == (100, 101)
 
@@ -208,7 +198,7 @@ def test_a_commit_after_a_caught_error_in_one_of_two_databases(client, bank, sta
         rows += [("all", False, "", 1, [duplicate]), ("all", False, "", 0, [bank.sql(-1000)])]
         for strict, is_declared, report, credit, statements in rows:
             before = second.balance(bank.account)
-            with engine.connect() as other, expect_report(report, "has caught an error of postgresql", caplog):
+            with engine.connect() as other, expect_refusal(report, "has caught an error of postgresql", caplog):
                 with client.transaction(strict=strict, wait=90) as tx:
                     tx.join(first.name, layer.handle)
                     tx.join(second.name, other)
@@ -237,7 +227,7 @@ def test_a_hook_after_the_commit_is_not_refused(caller, service, settings, caplo
     settings.strict, name = "all", secrets.token_hex(8)
     accounts = DjangoAccount.objects.using("joined")
     service.then = lambda alias: transaction.on_commit(lambda: accounts.create(id=name, balance=0), alias)
-    with expect_report("logged", "after the caller's commit", caplog):
+    with expect_refusal(False, "", caplog):
         with caller.client.transaction(wait=90):
             caller.http.post("/hook")
         until(lambda: all(thread.name != "assent-hooks" for thread in threading.enumerate()), "the hooks have ended")
@@ -251,7 +241,7 @@ def test_queries_may_follow_the_last_write(caller, service, settings, no_atomic_
         run_local(service, READ.format(caller.account))
 
     settings.strict, service.then = "all", write_and_read
-    with expect_report("", "several local transactions", caplog), caller.client.transaction(wait=90):
+    with expect_refusal(False, "several local transactions", caplog), caller.client.transaction(wait=90):
         caller.http.post("/hook")
     assert service.server.balance(caller.account) == 101
 
@@ -272,92 +262,45 @@ def test_a_middleware_around_the_request_cannot_write(client, sqlite, strict):
     assert bool(sqlite.run("select 1 from account")) == (strict is True)
 
 
-@for_services("fastapi-asyncpg", "django-wsgi")
-def test_a_view_may_miss_the_write_of_a_caller_that_lists_only_tables(caller, service, settings, monkeypatch, caplog):
-    """As Java does."""
+@for_services("fastapi-asyncpg", "django-asgi")
+def test_a_view_may_miss_the_write_of_a_caller_that_lists_only_tables(caller, service, settings, caplog):
+    """As Java does for PostgreSQL."""
     service.server.run("create table if not exists entry (account_id varchar(64))")
     service.server.run("create or replace view entries as select * from entry")
-    monkeypatch.setattr(_unseen_writes, "is_indirect", {})
-    monkeypatch.setattr(_unseen_writes, "table_hashes", {})
     test_joined_requests.run_locally(service, ["select count(*) from entries"])
     for resource, modes in (service.server.name, MODES), ("another", [("all", False, "")]):
         for settings.strict, is_declared, report in modes:
             settings.policy = "allow" if is_declared else "warn"
-            with expect_report(report, "a trigger, view or routine", caplog), caller.client.transaction(wait=90) as tx:
-                tx._tables.add_unseen(_unseen_writes.hash_table(resource, "entry"))
+            with expect_refusal(report, "a trigger, view or routine", caplog), caller.client.transaction(wait=90) as tx:
+                tx._tables.add_unseen(hash_table(resource, "entry"))
                 caller.http.get("/hook")
 
 
-@for_services("fastapi-psycopg")
-def test_a_new_view_is_noticed_without_a_restart(caller, service, monkeypatch):
-    name = service.server.name
-    service.server.run("create or replace view balances as select balance from account")
-    monkeypatch.setattr(_unseen_writes, "is_indirect", {name: False})
-    monkeypatch.setattr(_unseen_writes, "table_hashes", {name: set()})
-    monkeypatch.setattr(_unseen_writes, "views", {(database := f"postgresql:{service.server.database}"): (float("inf"), {})})
-    for seconds, is_noticed in (3600, False), (-1, True):
-        monkeypatch.setitem(_unseen_writes.expiries, name, time.monotonic() + seconds)
-        with caller.client.transaction(wait=90):
-            caller.http.get("/hook")
-        assert ("balances" in _unseen_writes.views[database][1]) == bool(_unseen_writes.table_hashes[name]) == is_noticed
-    service.server.run("drop view balances")
-
-
-def test_a_view_in_a_step_may_miss_the_write_of_its_caller(client, resources, monkeypatch, caplog):
+def test_a_view_in_a_step_may_miss_the_write_of_its_caller(client, resources, own_objects, callback_url, caplog):
     def count(connection, sql: str = "select count(*) from entries") -> int:
-        servers.execute(connection, sql)
+        return next(iter(servers.execute(connection, sql) or [[None]]))[0]
 
     def undo(connection):
         pass
 
-    monkeypatch.setattr(_unseen_writes, "is_indirect", {})
-    monkeypatch.setattr(_unseen_writes, "views", {})  # or the caller would name the view among its writes
     for server in resources:
         server.run("create table if not exists entry (account_id varchar(64))")
         server.run("create or replace view entries as select * from entry")
-        step = assent.Steps(server.connect, url="http://127.0.0.1:1", key=KEY).saga_step(compensate=undo)(count)
-        with contextlib.closing(server.connect()) as connection:
-            with expect_report("logged", "a trigger, view or routine", caplog), client.transaction() as tx:
-                tx.join(server.name, connection)
-                servers.execute(connection, "insert into entry values ('')")
-                step()
-        with expect_report("refused", "has returned None", caplog), client.transaction(strict="all", wait=0):
+        step = assent.Steps(server.connect, url=callback_url, key=KEY).saga_step(compensate=undo)(count)
+        for strict, report in ("all", "refused"), (True, ""):
+            with contextlib.closing(server.connect()) as connection, expect_refusal(report, "do both in one request", caplog):
+                with client.transaction(strict=strict) as tx:
+                    tx.join(server.name, connection)
+                    servers.execute(connection, "insert into entry values ('')")
+                    step()
+        with expect_refusal(True, "has returned None", caplog), client.transaction(strict="all", wait=0):
             step("insert into entry values ('')")
 
 
 def test_the_values_of_the_setting(client):
     for value, expected in (None, False), (0, False), ("", False), (1, True), ("true", True), ("0", True), ("all", "all"):
-        assert _scope.check_strict(value) == expected
+        assert check_strict(value) == expected
     for create in (lambda: assent.Guard(key=None, strict="al"), lambda: client.transaction(strict="ALL").__enter__(),
                    lambda: assent.fastapi.JoinMiddleware(None, engines={}, client=client, key=KEY, strict="every")):
         with pytest.raises(ValueError, match='False, True, "all" or "pedantic"'):
             create()
-
-
-ORDER, SENT = None, 0
-
-
-@for_services("django-asgi")
-@pytest.mark.parametrize("first, later, report", [(1, 2, "logged"), (1, 1, ""), (None, 2, "")])
-def test_a_hook_that_reads_a_global_variable_that_has_changed(caller, service, no_atomic_requests, caplog, first, later, report):
-    def send():
-        global SENT
-        SENT += 1
-        seen.append(ORDER)
-
-    def order(_):
-        global ORDER
-        with transaction.atomic("joined"):
-            ORDER = first
-            run_local(service, UPDATE.format(caller.account))
-            transaction.on_commit(send, "joined")
-            transaction.on_commit(functools.partial(send), "joined")
-
-    global ORDER
-    service.then, seen = order, []
-    with expect_report(report, "reads the global variable", caplog):
-        with caller.client.transaction(wait=90):
-            caller.http.post("/hook")
-            ORDER = later
-        until(lambda: seen == [later] * 2, "the hooks have run")
-    assert "SENT" not in caplog.text
