@@ -49,13 +49,14 @@ def test_the_final_response_must_agree_with_the_work(sqlite, framework, monkeypa
     def serve(request):
         for fails in {"retried": (True, False), "swallowed": (True,), "raised": (True,)}.get(way, (False,)):
             with contextlib.suppress(*[KeyError] * (way != "raised")), guard.enter(sqlite.connect, request) as call:
-                call.connection.execute("insert into account values (?, 0)", [secrets.token_hex(8)])
+                if way != "idle":
+                    call.connection.execute("insert into account values (?, 0)", [secrets.token_hex(8)])
                 if fails:
                     raise KeyError
         return {}
 
     def rewrite(response):
-        response.status_code = 409 if way == "rewritten" else 200
+        response.status_code = 409 if way in ("rewritten", "idle") else 200
         return response
 
     def serve_fastapi(request: assent.fastapi.Incoming):
@@ -84,7 +85,7 @@ def test_the_final_response_must_agree_with_the_work(sqlite, framework, monkeypa
         for is_strict, way, status, logged in [
                 (True, "raised", 500, "has not committed"), (True, "swallowed", 500, "has not committed"),
                 (False, "raised", 200, "has not committed"), (True, "retried", 200, ""),
-                (True, "rewritten", 409, "then responded with an error")]:
+                (True, "rewritten", 409, ""), (True, "idle", 409, "then responded with an error")]:
             guard, request = assent.Guard(key=None, strict=is_strict), make_request("action", secrets.token_hex(8), "5")
             caplog.clear()
             assert client.post("/", headers=request.headers).status_code == status
@@ -234,7 +235,7 @@ def test_a_streamed_refusal_after_the_commit_is_reported(sqlite, monkeypatch, ca
     def serve(request):
         with guard.enter(sqlite.connect, request) as call:
             call.connection.execute("insert into account values ('a', 0)")
-        return stream() if framework == "django-async" else (part for part in parts)
+            return stream() if framework == "django-async" else (part for part in parts)
 
     async def stream():
         for part in parts:

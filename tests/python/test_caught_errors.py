@@ -1,8 +1,7 @@
-"""A block that handles an error correctly gets no warning, and one that cannot go on learns why."""
+"""A block that handles an error correctly passes the diagnostics, and one that cannot go on learns why."""
 import asyncio
 import concurrent.futures
 import contextlib
-import gc
 
 import django.db
 import pytest
@@ -10,7 +9,8 @@ import sqlalchemy
 import stacks
 from django.db import transaction
 from servers import execute
-from stacks import Account, expect_report
+from stacks import Account
+from test_guard import expect_refusal, expect_silence
 
 import assent
 import assent.sqlalchemy
@@ -20,10 +20,12 @@ ERRORS = sqlalchemy.exc.DBAPIError, django.db.DatabaseError, KeyError
 
 
 @pytest.mark.parametrize("stack", [DJANGO, stacks.Stack(stacks.Connection, "psycopg", "postgresql")], ids=str)
-@pytest.mark.parametrize("plan, report", [
-    ("credit debit both:fail", ""), ("credit debit both:miss", ""), ("credit one:blocked debit", ""),
-    ("credit one:miss", "logged"), ("credit one:fail debit", "logged"), ("credit one:blocked credit debit", "logged")])
-def test_an_attempt_that_is_repeated_or_rolled_back_everywhere(assent_client, bank, stack, caplog, plan, report):
+@pytest.mark.parametrize("strict, plan, refusal", [
+    ("pedantic", "credit debit both:fail", ""), ("pedantic", "credit debit both:miss", ""),
+    ("pedantic", "credit one:blocked debit", ""), ("pedantic", "credit one:miss", "from no row"), ("all", "credit one:miss", ""),
+    ("all", "credit one:fail debit", "half of a transfer"), ("all", "credit one:blocked credit debit", "half of a transfer"),
+    (False, "credit one:fail debit", "")])
+def test_an_attempt_that_is_repeated_or_rolled_back_everywhere(assent_client, bank, stack, caplog, strict, plan, refusal):
     """A prefix says how many databases have a savepoint around the attempt."""
     async def attempt(layer, verb):
         with transaction.atomic("bank") if layer.handle == "bank" else layer.handle.begin_nested():
@@ -34,7 +36,7 @@ def test_an_attempt_that_is_repeated_or_rolled_back_everywhere(assent_client, ba
             raise KeyError
 
     async def test(layer):
-        with engine.connect() as other, assent_client.transaction(wait=90) as tx:
+        with engine.connect() as other, assent_client.transaction(wait=90, strict=strict) as tx:
             tx.join("postgresql", layer.handle)
             tx.join("mariadb", other)
             for savepoints, _, verb in (word.rpartition(":") for word in plan.split()):
@@ -46,11 +48,10 @@ def test_an_attempt_that_is_repeated_or_rolled_back_everywhere(assent_client, ba
                     other.exec_driver_sql(bank.sql(1)) if verb == "credit" else await layer.execute(bank.sql(-1))
 
     engine = stacks.Connection("pymysql", bank.servers[1]).create_engine()
-    with expect_report(report, "from no row", caplog):
+    with expect_refusal(bool(refusal), refusal, caplog):
         stack.run(bank.servers[0], test)
     engine.dispose()
-    assert ("half of a transfer" in caplog.text) == (bool(report) and "miss" not in plan)
-    bank.check(100 - plan.count("debit"), 100 + plan.count("credit"))
+    bank.check(*(100, 100) if refusal else (100 - plan.count("debit"), 100 + plan.count("credit")))
 
 
 def test_close_old_connections_leaves_that_of_a_block(assent_client, bank):
@@ -65,57 +66,35 @@ def test_close_old_connections_leaves_that_of_a_block(assent_client, bank):
     bank.check(102, 100)
 
 
-@pytest.mark.parametrize("reloads, report", [(True, ""), (False, "logged")])
-def test_a_repetition_with_the_object_of_a_failed_transaction(assent_client, bank, caplog, reloads, report):
+def test_a_repetition_may_reload_the_object_of_a_failed_transaction(assent_client, bank, caplog):
     async def test(layer):
         row = stacks.DjangoAccount.objects.using(layer.handle).get(id=bank.account)
         for amount in 1, 2:
             with contextlib.suppress(KeyError), assent_client.transaction(wait=90) as tx:
                 tx.join("postgresql", layer.handle)
-                if reloads:
-                    row.refresh_from_db()
+                row.refresh_from_db()
                 row.balance += amount
                 row.save()
                 if amount == 1:
                     raise KeyError
 
-    with expect_report(report, "a block that has rolled back", caplog):
+    with expect_silence(caplog):
         DJANGO.run(bank.servers[0], test)
-    bank.check(102 if reloads else 103, 100)
+    bank.check(102, 100)
 
 
-@pytest.mark.parametrize("amount, reloads, report", [(1, [], "logged"), (0, [], ""), (1, None, ""), (1, ["balance"], ""),
-                                                     (1, ["id"], "logged")])
-def test_an_error_handler_that_saves_the_object_of_a_failed_transaction(assent_client, bank, caplog, amount, reloads, report):
-    async def test(layer):
-        row = stacks.DjangoAccount.objects.using(layer.handle).get(id=bank.account)
-        with contextlib.suppress(KeyError), assent_client.transaction(wait=90) as tx:
-            tx.join("postgresql", layer.handle)
-            row.balance += amount
-            row.save()
-            raise KeyError
-        row.refresh_from_db(fields=reloads)
-        row.save()
-
-    with expect_report(report, "which writes them after all", caplog):
-        DJANGO.run(bank.servers[0], test)
-    bank.check(101 if report else 100, 100)
-
-
-@pytest.mark.parametrize("again, report", [(0, ""), (1, "logged")])
-def test_a_repetition_that_merges_the_object_of_a_failed_transaction(assent_client, bank, caplog, again, report):
+def test_a_repetition_that_merges_the_object_of_a_failed_transaction(assent_client, bank, caplog):
     server = bank.servers[0]
     engine = sqlalchemy.create_engine(server.url, creator=server.connect, poolclass=sqlalchemy.NullPool)
-    row = Account(id=bank.account, balance=100)
-    with expect_report(report, "a block that has rolled back", caplog):
+    row = Account(id=bank.account, balance=101)
+    with expect_silence(caplog):
         for commits in False, True:
             with contextlib.suppress(KeyError):
                 with assent.sqlalchemy.begin(assent_client.transaction(wait=90), {Account: ("postgresql", engine)}) as session:
-                    row.balance += again if commits else 1
                     session.merge(row)
                     if not commits:
                         raise KeyError
-    bank.check(101 + again, 100)
+    bank.check(101, 100)
 
 
 @pytest.mark.parametrize("stack", [one for one in stacks.list_stacks() if one.server == "mariadb"
@@ -155,11 +134,8 @@ def test_sql_that_names_no_database_of_a_global_session(assent_client, bank):
 
 def test_a_global_session_whose_database_is_down(assent_client, caplog, tmp_path):
     engine = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/absent/bank")
-    gc.collect()
-    with expect_report("", "never entered", caplog):
-        with pytest.raises(sqlalchemy.exc.OperationalError):
-            assent.sqlalchemy.begin(assent_client.transaction(), {Account: ("postgresql", engine)}).__enter__()
-        gc.collect()
+    with expect_silence(caplog), pytest.raises(sqlalchemy.exc.OperationalError):
+        assent.sqlalchemy.begin(assent_client.transaction(), {Account: ("postgresql", engine)}).__enter__()
 
 
 def test_a_session_that_is_used_after_its_block(assent_client, bank):

@@ -1,40 +1,41 @@
-"""A consumer whose guard row and work would not commit together is reported, and a correct one is not."""
+"""Consumers on every stack.  "pedantic" refuses one whose guard row and work would not commit together."""
 import asyncio
 import contextlib
-import dataclasses
 import itertools
 import secrets
-import subprocess
-import sys
 
-import httpx
 import pytest
 import sqlalchemy
 import stacks
 from django.db import transaction
 from psycopg2 import connect
-from psycopg2.extras import RealDictConnection, RealDictCursor
+from psycopg2.extras import RealDictConnection
 from psycopg2.pool import SimpleConnectionPool
 from sqlalchemy import orm
-from stacks import enter, expect_report
-from test_guard import make_request
+from stacks import enter
+from test_guard import expect_refusal, expect_silence, make_request
 
 import assent
-import assent.httpx
-from assent._base import scope as _scope
 from assent._databases import postgresql as _postgresql
 
 STACKS = pytest.mark.parametrize("stack", [stack for stack in stacks.list_stacks() if stack.server != "mysql"], ids=str)
 DRIVERS = [stack for stack in STACKS.args[1]
            if stack.layer is stacks.Driver and not stack.driver.startswith(("psycopg2", "sqlite"))]
 DJANGO = pytest.mark.parametrize("stack", [stacks.Stack(stacks.Django, stacks.DJANGO_POSTGRESQL, "postgresql")], ids=str)
+SESSION = pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "psycopg", "postgresql")], ids=str)
+PEDANTIC = pytest.mark.parametrize("strict", [False, "pedantic"])
 
 
 @pytest.fixture
-def run_consumer(request, stack):
+def strict():
+    return "all"
+
+
+@pytest.fixture
+def run_consumer(request, stack, strict):
     """Calls a coroutine function with a layer, a guard and an account, and returns the balance."""
     server, account = request.getfixturevalue(stack.server), secrets.token_hex(8)
-    guard = (assent.AsyncGuard if stacks.is_async(stack.driver) else assent.Guard)(key=None, strict="all")
+    guard = (assent.AsyncGuard if stacks.is_async(stack.driver) else assent.Guard)(key=None, strict=strict)
     server.run(f"insert into account values ('{account}', 0)")
 
     def run(test):
@@ -49,25 +50,24 @@ def consume(guard, layer, message_id):
 
 
 @STACKS
-def test_a_block_without_a_write_is_reported(run_consumer, caplog):
+@PEDANTIC
+def test_pedantic_refuses_a_block_without_a_write(run_consumer, caplog, strict):
     async def test(layer, guard, account):
         read = f"select balance from account where id = '{account}'"
         update = "update account set balance = balance + 1 where id = '{}'" + " returning id" * (layer.driver == "asyncpg")
-        for sql, is_declared, report in [
-            (None, False, "logged"), (read, False, "logged"), (update.format("missing"), False, "logged"),
-            (None, True, ""), (update.format(account), False, ""),
-        ]:
-            with expect_report(report, "its message counts as handled", caplog):
+        for sql, is_declared, is_idle in [(None, False, True), (read, False, True), (update.format("missing"), False, True),
+                                          (None, True, False), (update.format(account), False, False)]:
+            with expect_refusal(strict and is_idle, "its message counts as handled", caplog):
                 with assent.outside() if is_declared else contextlib.nullcontext():
                     async with consume(guard, layer, secrets.token_hex(8)):
                         if sql:
                             await layer.execute(sql)
-            assert report or not caplog.text
 
     assert run_consumer(test) == 1
 
 
 @pytest.mark.parametrize("stack", [stack for stack in STACKS.args[1] if stack.server != "mariadb"], ids=str)
+@pytest.mark.parametrize("strict", ["pedantic"])
 def test_a_write_that_returns_rows_counts(run_consumer, caplog):
     async def test(layer, guard, account):
         async with enter(guard.enter(layer.handle, make_request("action", account))):
@@ -78,161 +78,33 @@ def test_a_write_that_returns_rows_counts(run_consumer, caplog):
 
 
 @STACKS
-def test_a_second_handler_under_one_name_is_reported(run_consumer, caplog):
+def test_a_consumer_may_write_between_its_blocks(run_consumer, caplog):
     async def test(layer, guard, account):
-        def decorate(work):
-            async def handle():
-                async with consume(guard, layer, account) as is_first:
-                    if is_first:
-                        await work()
-            return handle
-
-        @decorate
-        async def credit():
-            await layer.add(account, 1)
-
-        @decorate
-        async def reward():
+        for message_id, fails in (account, False), (account, False), (account + "+", True):
+            with contextlib.suppress(KeyError):
+                async with consume(guard, layer, message_id):
+                    await layer.add(account, 1)  # that of the repetition is discarded
+                    if fails:
+                        raise KeyError
             await layer.add(account, 10)
-
-        for handle, report in (credit, ""), (credit, ""), (reward, "logged"):
-            with expect_report(report, "give each a name of its own", caplog):
-                await handle()
-            assert report or not caplog.text
-
-    assert run_consumer(test) == 1
-
-
-@DJANGO
-def test_a_second_piece_of_work_at_one_site_is_reported(run_consumer, caplog):
-    async def test(layer, guard, account):
-        class Handler:
-            async def book(self, message_id, line, attempt):
-                async with consume(guard, layer, message_id) as is_first:
-                    if is_first:
-                        await layer.add(account, line["amount"])
-
-        class Other(Handler):
-            pass
-
-        redelivered = account.encode().decode()
-        for kind, message_id, amount, warning in [
-            (Handler, account, 1, ""), (Handler, account, 1, ""), (Handler, redelivered, 2, ""),
-            (Handler, account, 2, "another value of `line`"), (Other, redelivered, 1, "a name of its own"),
-        ]:
-            with expect_report("logged" * bool(warning), warning or "guard", caplog):
-                await kind().book(message_id, {"amount": amount}, secrets.token_hex(8))
-
-    assert run_consumer(test) == 1
-
-
-@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Driver, "psycopg", "postgresql")], ids=str)
-def test_a_second_block_of_one_try_is_reported_without_a_framework(run_consumer, caplog):
-    async def test(layer, guard, account):
-        for _ in range(2):
-            with expect_report("", "same call", caplog), guard.enter(layer.handle, make_request("try", account)):
-                await layer.add(account, 1)
-        with expect_report("logged", "same call", caplog), guard.enter(layer.handle, make_request("try", account)):
-            await layer.add(account, 10)
-        other = dataclasses.replace(make_request("try", account), body=b"another account")
-        with expect_report("logged", "path or body differs", caplog), guard.enter(layer.handle, other):
-            await layer.add(account, 10)
-
-    assert run_consumer(test) == 1
-
-
-@pytest.mark.parametrize("stack", [stack for stack in STACKS.args[1] if stack.layer is not stacks.Driver] + DRIVERS + [
-    stacks.Stack(stacks.Driver, "psycopg2", "postgresql")], ids=str)
-def test_a_write_beside_the_block_is_reported(run_consumer, caplog):
-    async def write(layer, account):
-        await layer.add(account, 10)
-        if not isinstance(layer, stacks.Django):
-            await layer.end("commit")
-
-    async def serve(layer, guard, account, place):
-        async with consume(guard, layer, place + account):
-            await layer.add(account, 1)
-        if place == "serve":
-            await write(layer, account)
-
-    async def test(layer, guard, account):
-        for place, report in ("declared", ""), ("failure", ""), ("serve", "logged"), ("test", "logged"):
-            with expect_report(report, f"the consumer {place} writes to", caplog):
-                await serve(layer, guard, account, place)
-                if place == "failure":
-                    with contextlib.suppress(KeyError):
-                        async with consume(guard, layer, secrets.token_hex(8)):
-                            raise KeyError
-                    await write(layer, account)
-                with contextlib.nullcontext() if place == "test" else assent.outside():
-                    await write(layer, account)
-            assert report or not caplog.text
-
-    assert run_consumer(test) == 64
-
-
-@pytest.mark.parametrize("stack", [one for one in STACKS.args[1] if one.layer is stacks.Driver and one.server == "sqlite"],
-                         ids=str)
-def test_a_write_after_a_skipped_block_is_reported_on_sqlite(run_consumer, caplog):
-    async def test(layer, guard, account):
-        for is_declared, report in (True, ""), (True, ""), (False, ""), (False, "logged"):
-            with expect_report(report, "the consumer test writes to", caplog):
-                async with consume(guard, layer, account):
-                    await layer.add(account, 1)
-            with assent.outside() if is_declared else contextlib.nullcontext():
-                await layer.add(account, 10)
+            if not isinstance(layer, stacks.Django):
                 await layer.end("commit")
 
-    assert run_consumer(test) == 41
+    with expect_silence(caplog):
+        assert run_consumer(test) == 31
 
 
 @pytest.mark.parametrize("stack", [stack for stack in STACKS.args[1] if stack.server == "mariadb"], ids=str)
-def test_a_caught_failure_of_an_increment_is_reported(run_consumer, caplog):
+@PEDANTIC
+def test_pedantic_refuses_a_caught_failure_of_an_increment(run_consumer, caplog, strict):
     async def test(layer, guard, account):
-        with expect_report("logged", "subtracted from no row of account", caplog):
+        with expect_refusal(strict, "subtracted from no row of account", caplog):
             async with consume(guard, layer, account):
                 await layer.add(account, 1)
                 with pytest.raises(Exception, match="missing"):
                     await layer.execute("update account set balance = balance - missing")
 
-    assert run_consumer(test) == 1
-
-
-@DJANGO
-def test_an_object_that_outlives_a_rollback_is_reported(run_consumer, caplog):
-    async def test(layer, guard, account):
-        row = stacks.DjangoAccount.objects.using("bank").get(id=account)
-        for amount, fails, report in (1, True, ""), (0, False, ""), (1, True, ""), (1, False, "logged"):
-            with expect_report(report, "a block that has rolled back", caplog), contextlib.suppress(KeyError):
-                with guard.consume("bank", {"id": secrets.token_hex(8)}, consumer="credits"):
-                    row.balance += amount
-                    row.save()
-                    if fails:
-                        raise KeyError
-
-    assert run_consumer(test) == 3
-
-
-@DJANGO
-def test_an_object_that_precedes_the_block_is_checked(run_consumer, postgresql, caplog):
-    async def test(layer, guard, account):
-        for change, report in ("", ""), ("own", ""), ("rival", "logged"), ("", ""), ("bulk", "logged"):
-            row = stacks.DjangoAccount.objects.using("bank").get(id=account)
-            if change == "own":
-                row.balance += 10
-                row.save()
-            elif change:
-                with stacks.Workers() as workers:
-                    workers.run("thread", lambda: postgresql.run(f"update account set balance = 100 where id = '{account}'"))
-            with expect_report(report, "overwrites a row of account", caplog):
-                with guard.consume("bank", {"id": secrets.token_hex(8)}, consumer="credits"):
-                    row.balance += 1
-                    if change == "bulk":
-                        stacks.DjangoAccount.objects.using("bank").bulk_update([row], ["balance"])
-                    else:
-                        row.save()
-
-    assert run_consumer(test) == 15
+    assert run_consumer(test) == (0 if strict else 1)
 
 
 @pytest.mark.parametrize("stack", [stack for stack in stacks.list_stacks() if stack.server == "mariadb"], ids=str)
@@ -248,23 +120,6 @@ def test_an_unread_error_of_a_procedure_fails_the_block(run_consumer, mariadb):
     assert run_consumer(test) == 0
 
 
-@DJANGO
-def test_a_request_of_a_failed_block_is_reported(run_consumer, caplog):
-    transport = httpx.MockTransport(lambda request: httpx.Response(200))
-    http = assent.httpx.intercept(httpx.Client(transport=transport), ["http://bank.test"], key="k" * 32)
-
-    async def test(layer, guard, account):
-        for method, fails, report in ("GET", True, ""), ("POST", False, ""), ("POST", True, "logged"):
-            with expect_report(report, "a repetition sends it again", caplog), contextlib.suppress(KeyError):
-                async with consume(guard, layer, secrets.token_hex(8)):
-                    await layer.add(account, 1)
-                    http.request(method, "http://bank.test/credit")
-                    if fails:
-                        raise KeyError
-
-    assert run_consumer(test) == 1
-
-
 @pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "asyncpg", "postgresql")], ids=str)
 def test_a_caught_cancellation_fails_the_block_with_its_cause(run_consumer):
     async def test(layer, guard, account):
@@ -278,25 +133,27 @@ def test_a_caught_cancellation_fails_the_block_with_its_cause(run_consumer):
 
 
 @DJANGO
-def test_a_savepoint_that_undoes_part_of_the_work_is_reported(run_consumer, caplog):
+@PEDANTIC
+def test_pedantic_refuses_a_savepoint_that_undoes_part_of_the_work(run_consumer, caplog, strict):
     async def test(layer, guard, account):
-        with expect_report("logged", "has undone part", caplog):
+        with expect_refusal(strict, "has undone part", caplog):
             async with consume(guard, layer, account):
                 await layer.add(account, 1)
                 with contextlib.suppress(KeyError), transaction.atomic("bank"):
                     await layer.add(account, 10)
                     raise KeyError
 
-    assert run_consumer(test) == 1
+    assert run_consumer(test) == (0 if strict else 1)
 
 
 @pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "pymysql", "mariadb")], ids=str)
-@pytest.mark.parametrize("sql, writes_again, report", [
-    ("update account set balance = 1e30", False, "logged"), ("update account set balance = 1e30", True, ""),
-    ("insert into account select * from account", False, "")])
-def test_a_caught_error_of_the_last_statement_is_reported(run_consumer, caplog, sql, writes_again, report):
+@pytest.mark.parametrize("sql, writes_again, is_partial", [
+    ("update account set balance = 1e30", False, True), ("update account set balance = 1e30", True, False),
+    ("insert into account select * from account", False, False)])
+@PEDANTIC
+def test_pedantic_refuses_a_caught_error_of_the_last_statement(run_consumer, caplog, strict, sql, writes_again, is_partial):
     async def test(layer, guard, account):
-        with expect_report(report, "last statement", caplog):
+        with expect_refusal(strict and is_partial, "last statement", caplog):
             async with consume(guard, layer, account):
                 await layer.add(account, 1)
                 with pytest.raises(sqlalchemy.exc.DBAPIError):
@@ -304,17 +161,19 @@ def test_a_caught_error_of_the_last_statement_is_reported(run_consumer, caplog, 
                 if writes_again:
                     await layer.add(account, 1)
 
-    assert run_consumer(test) == 1 + writes_again
+    assert run_consumer(test) == (0 if strict and is_partial else 1 + writes_again)
 
 
-@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "psycopg", "postgresql")], ids=str)
-def test_a_change_of_a_detached_object_is_reported(run_consumer, caplog):
+@SESSION
+@PEDANTIC
+def test_pedantic_refuses_a_change_of_a_detached_object(run_consumer, caplog, strict):
     async def test(layer, guard, account):
         for method in "add", "merge", "":
             row = layer.handle.get(stacks.Account, account)
             layer.handle.close()
-            with expect_report("" if method else "logged", "belongs to no session", caplog):
+            with expect_refusal(strict and not method, "belongs to no session", caplog):
                 async with consume(guard, layer, secrets.token_hex(8)):
+                    await layer.execute(f"insert into account values ('{secrets.token_hex(8)}', 0)")
                     row.balance += 1
                     if method:
                         getattr(layer.handle, method)(row)
@@ -322,30 +181,32 @@ def test_a_change_of_a_detached_object_is_reported(run_consumer, caplog):
     assert run_consumer(test) == 2
 
 
-@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "psycopg", "postgresql")], ids=str)
-def test_a_reload_that_drops_a_change_is_reported(run_consumer, caplog):
+@SESSION
+@PEDANTIC
+def test_pedantic_refuses_a_reload_that_drops_a_change(run_consumer, caplog, strict):
     async def test(layer, guard, account):
         session = layer.handle
         for method, flushes in itertools.product(("refresh", "expire_all", "expunge", "expunge_all"), (True, False)):
-            with expect_report("" if flushes else "logged", f"{method}() has dropped", caplog):
+            with expect_refusal(strict and not flushes, rf"{method}\(\) has dropped", caplog):
                 async with consume(guard, layer, secrets.token_hex(8)):
                     await layer.execute(f"update account set balance = balance + 1 where id = '{account}'")
                     (row := session.get(stacks.Account, account)).balance += 10
                     if flushes:
                         session.flush()
                     getattr(session, method)(*[] if method.endswith("_all") else [row])
-        for name, report in ("balance", "logged"), ("id", ""):
-            with expect_report(report, "refresh() has dropped", caplog):
+        for name in "balance", "id":
+            with expect_refusal(strict and name == "balance", r"refresh\(\) has dropped", caplog):
                 async with consume(guard, layer, secrets.token_hex(8)):
                     await layer.execute(f"update account set balance = balance + 1 where id = '{account}'")
                     (row := session.get(stacks.Account, account)).balance += 10
                     session.refresh(row, [name])
 
-    assert run_consumer(test) == 60
+    assert run_consumer(test) == (55 if strict else 60)
 
 
-@pytest.mark.parametrize("cascade, report", [("all", "logged"), ("save-update", "")])
-def test_a_cascade_that_drops_a_change_is_reported(sqlite, caplog, cascade, report):
+@pytest.mark.parametrize("cascade", ["all", "save-update"])
+@PEDANTIC
+def test_pedantic_refuses_a_cascade_that_drops_a_change(sqlite, caplog, cascade, strict):
     class Base(orm.DeclarativeBase):
         pass
 
@@ -358,54 +219,57 @@ def test_a_cascade_that_drops_a_change_is_reported(sqlite, caplog, cascade, repo
         wallet = orm.relationship(Wallet, cascade=cascade)
 
     Base.metadata.create_all(engine := sqlalchemy.create_engine(sqlite.url))
-    with orm.Session(engine) as session, expect_report(report, "refresh() has dropped", caplog):
-        with assent.Guard(key=None).consume(session, {"id": "1"}, consumer="rentals"):
+    with orm.Session(engine) as session, expect_refusal(strict and cascade == "all", r"refresh\(\) has dropped", caplog):
+        with assent.Guard(key=None, strict=strict).consume(session, {"id": "1"}, consumer="rentals"):
             session.add(rental := Rental(wallet=Wallet(id="a", balance=100)))
             session.flush()
             rental.wallet.balance -= 30
             session.refresh(rental)
-    assert sqlite.run("select balance from account") == [(100 if report else 70,)]
+    assert sqlite.run("select balance from account") == ([(70,)] if cascade != "all" else [] if strict else [(100,)])
     engine.dispose()
 
 
-@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "psycopg", "postgresql")], ids=str)
-def test_a_query_that_drops_a_change_is_reported(run_consumer, caplog):
+@SESSION
+@PEDANTIC
+def test_pedantic_refuses_a_query_that_drops_a_change(run_consumer, caplog, strict):
     async def test(layer, guard, account):
         session = layer.handle
         for autoflush, populates in itertools.product((True, False), repeat=2):
-            with expect_report("logged" if populates and not autoflush else "", "populate_existing has dropped", caplog):
+            with expect_refusal(strict and populates and not autoflush, "populate_existing has dropped", caplog):
                 async with consume(guard, layer, secrets.token_hex(8)):
                     await layer.execute(f"update account set balance = balance + 1 where id = '{account}'")
                     (row := session.get(stacks.Account, account)).balance += 10
                     query = session.query(stacks.Account).filter_by(id=account)
                     assert query.execution_options(autoflush=autoflush, populate_existing=populates).one() is row
 
-    assert run_consumer(test) == 34
+    assert run_consumer(test) == (33 if strict else 34)
 
 
-@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "psycopg", "postgresql")], ids=str)
-def test_an_update_that_drops_a_change_is_reported(run_consumer, caplog):
+@SESSION
+@PEDANTIC
+def test_pedantic_refuses_an_update_that_drops_a_change(run_consumer, caplog, strict):
     async def test(layer, guard, account):
         session, update = layer.handle, sqlalchemy.update(stacks.Account).filter_by(id=account)
         for session.autoflush in True, False:
-            with expect_report("" if session.autoflush else "logged", "update() has dropped", caplog):
+            with expect_refusal(strict and not session.autoflush, r"update\(\) has dropped", caplog):
                 async with consume(guard, layer, secrets.token_hex(8)):
                     (row := session.get(stacks.Account, account)).balance += 10
                     assert session.execute(update.values(balance=stacks.Account.balance + 1)).rowcount == 1 and row
 
-    assert run_consumer(test) == 12
+    assert run_consumer(test) == (11 if strict else 12)
 
 
 @pytest.mark.parametrize("stack", [stack for stack in STACKS.args[1] if stack.layer is not stacks.Driver
                                    or not stack.driver.startswith(("asyncpg", "sqlite3"))], ids=str)  # which hide the count
-def test_a_comment_does_not_hide_an_update_of_no_row(run_consumer, caplog):
+@PEDANTIC
+def test_a_comment_does_not_hide_an_update_of_no_row(run_consumer, caplog, strict):
     async def test(layer, guard, account):
-        with expect_report("logged", "subtracted from no row", caplog):
+        with expect_refusal(strict, "subtracted from no row", caplog):
             async with consume(guard, layer, secrets.token_hex(8)):
                 for name in account, "missing":
                     await layer.execute(f"/* view=renew */ update account set balance = balance + 1 where id = '{name}'")
 
-    assert run_consumer(test) == 1
+    assert run_consumer(test) == (0 if strict else 1)
 
 
 @STACKS
@@ -429,9 +293,10 @@ def test_a_refusal_after_a_commit_is_not_reported_as_one(run_consumer, error):
 
 
 @STACKS
+@pytest.mark.parametrize("strict", ["pedantic"])
 def test_an_update_that_adds_nothing_has_not_missed_its_row(run_consumer, caplog):
     async def test(layer, guard, account):
-        with expect_report("", "no row", caplog):
+        with expect_silence(caplog):
             async with consume(guard, layer, secrets.token_hex(8)):
                 for amount in 1, 0:
                     await layer.execute(f"update account set balance = balance + {amount} where id = '{account}'")
@@ -439,7 +304,7 @@ def test_an_update_that_adds_nothing_has_not_missed_its_row(run_consumer, caplog
     assert run_consumer(test) == 1
 
 
-def test_a_synchronous_block_does_not_stop_its_event_loop_for_ever(postgresql, monkeypatch, caplog):
+def test_a_synchronous_block_does_not_stop_its_event_loop_for_ever(postgresql, monkeypatch):
     async def credit(connection, before_commit):
         with assent.Guard(key=None).consume(connection, {"id": secrets.token_hex(8)}, consumer="credits"):
             connection.execute("update account set balance = balance + 1 where id = %s", [account])
@@ -452,27 +317,10 @@ def test_a_synchronous_block_does_not_stop_its_event_loop_for_ever(postgresql, m
     account = secrets.token_hex(8)
     postgresql.run(f"insert into account values ('{account}', 0)")
     with contextlib.closing(postgresql.connect()) as first, contextlib.closing(postgresql.connect()) as second:
-        with expect_report("", "the entire service stops", caplog):
-            assert asyncio.run(credit_twice(lambda: stacks.resolve(None))) == [None, None]
-        with expect_report("logged", "the entire service stops", caplog):
-            done, failure = asyncio.run(credit_twice(lambda: asyncio.sleep(0)))
+        assert asyncio.run(credit_twice(lambda: stacks.resolve(None))) == [None, None]
+        done, failure = asyncio.run(credit_twice(lambda: asyncio.sleep(0)))
     assert done is None and "lock timeout" in str(failure)
     assert postgresql.run(f"select balance from account where id = '{account}'")[0][0] == 3
-
-
-@STACKS
-def test_the_discarded_write_of_a_repetition_is_reported(run_consumer, caplog):
-    async def test(layer, guard, account):
-        miss = "update account set balance = 0 where id = 'missing'" + " returning id" * (layer.driver == "asyncpg")
-        for writes, is_declared, report in (True, False, ""), (False, False, ""), (True, False, "logged"), (True, True, ""):
-            with expect_report(report, "has discarded the writes", caplog):
-                with assent.outside() if is_declared else contextlib.nullcontext():
-                    async with consume(guard, layer, account):
-                        await layer.execute(miss)
-                        if writes:
-                            await layer.add(account, 1)
-
-    assert run_consumer(test) == 1
 
 
 @DJANGO
@@ -483,142 +331,6 @@ def test_the_name_of_the_header_has_any_case(run_consumer):
                 await layer.add(account, 1)
 
     assert run_consumer(test) == 1
-
-
-@pytest.mark.parametrize("stack", [stacks.Stack(stacks.Session, "asyncpg", "postgresql")], ids=str)
-def test_a_task_that_writes_after_its_block_is_reported(run_consumer, caplog):
-    async def test(layer, guard, account):
-        ended = asyncio.Event()
-
-        async def finish():
-            await ended.wait()
-            await layer.execute(f"update account set balance = balance + 1 where id = '{account}'")
-
-        with expect_report("logged", "a task writes after", caplog):
-            async with consume(guard, layer, account):
-                await layer.add(account, 1)
-                task = asyncio.create_task(finish())
-            ended.set()
-            await task
-
-    assert run_consumer(test) == 1
-
-
-@pytest.mark.parametrize("stack", DRIVERS, ids=str)
-def test_a_drivers_write_across_the_border_of_a_block_is_reported(run_consumer, caplog):
-    async def test(layer, guard, account):
-        await (other := stacks.Driver(layer.driver, layer.server)).open()
-        for way, warning in ("declared", ""), ("other", "not part of it"), ("shared", "on that block's connection"):
-            with expect_report("logged" * bool(warning), warning or "a driver", caplog):
-                async with consume(guard, layer, way + account):
-                    if way == "shared":
-                        previous = _scope.current.set(None)  # as in another request
-                        await layer.add(account, 10)
-                        _scope.current.reset(previous)
-                    else:
-                        with assent.outside() if way == "declared" else contextlib.nullcontext():
-                            await other.add(account, 1)
-                            await other.end("commit")
-        await other.close()
-
-    assert run_consumer(test) == 12
-
-
-@pytest.mark.parametrize("stack", DRIVERS, ids=str)
-def test_each_way_to_write_through_another_connection_is_reported(run_consumer, stack, caplog):
-    async def test(layer, guard, account):
-        async def prepare(sql):
-            await (await other.handle.prepare(sql)).fetch()
-
-        async def call(name):
-            await other.execute(f"create or replace procedure {name}() {update if name == 'credit' else 'do 1'}")
-            await stacks.resolve((await stacks.resolve(other.handle.cursor())).callproc(name))
-
-        async def query(sql):
-            other.handle.query(sql)
-
-        async def copy(sql):
-            async with enter(other.handle.cursor().copy(sql)) as stream:
-                await stacks.resolve(stream.write("") if "stdin" in sql else stream.read())
-
-        await (other := stacks.Driver(layer.driver, layer.server)).open()
-        update = f"update account set balance = balance + 1 where id = '{account}'"
-        ways = [(other.execute, f"with one as ({update} returning id) select id from one", "logged"),
-                (other.execute, "with one as (select 1) select * from one", "")]
-        if stack.server == "postgresql":
-            await other.execute(f"create procedure credit_{account}() language sql as $${update}$$")
-            ways += [(other.execute, f"call credit_{account}()", "logged"),
-                     (other.execute, f"do $$ begin {update}; end $$", "logged")]
-        if layer.driver == "asyncpg":
-            ways += [(prepare, update, "logged"), (prepare, update + " and false", ""), (prepare, "select 1", ""),
-                     (lambda table: other.handle.copy_records_to_table(table, records=[]), "account", "logged")]
-        elif layer.driver.startswith("psycopg"):
-            ways += [(copy, "copy account from stdin", "logged"), (copy, "copy (select 1 where false) to stdout", ""),
-                     (copy, f"copy ({update} and false returning id) to stdout", "logged")]
-        else:
-            ways = [(call, "credit", "logged"), (call, "idle", "")]
-        if layer.driver in ("pymysql", "mysqlclient"):
-            ways += [(query, update, "logged"), (query, update + " and false", "")]
-        for write, text, report in ways:
-            with expect_report(report, "not part of it", caplog):
-                async with consume(guard, layer, secrets.token_hex(8)):
-                    await write(text)
-            await other.end("commit")
-        await other.close()
-
-    assert run_consumer(test) > 0
-
-
-@pytest.mark.parametrize("stack", [stack for stack in STACKS.args[1] if stack.layer is stacks.Driver
-                                   and stack.server == "postgresql"], ids=str)
-def test_a_function_that_writes_in_the_transaction_of_another_connection_is_reported(run_consumer, caplog):
-    async def test(layer, guard, account):
-        update = f"update account set balance = balance + 1 where id = '{account}'"
-        layer.server.run(f"create function credit_{account}() returns int language sql as $${update} returning 7$$")
-        await (other := stacks.Driver(layer.driver, layer.server)).open()
-        if layer.driver == "asyncpg":
-            await other.execute("begin")
-        for sql, report in (credit := (f"select credit_{account}()", "logged")), ("select abs(7)", ""), credit:
-            with expect_report(report, "not part of it", caplog):
-                async with consume(guard, layer, secrets.token_hex(8)):
-                    if layer.driver == "asyncpg":
-                        assert await other.handle.fetchval(sql) == 7
-                    else:
-                        await stacks.resolve((cursor := other.handle.cursor()).execute(sql))
-                        assert await stacks.resolve(cursor.fetchone()) == (7,)
-        await other.execute("commit")
-        await other.close()
-
-    assert run_consumer(test) == 2
-
-
-@DJANGO
-def test_a_write_on_a_new_connection_of_psycopg2_is_reported(run_consumer, caplog):
-    async def test(layer, guard, account):
-        update = f"update account set balance = balance + 1 where id = '{account}'"
-        for factory, (sql, report) in itertools.product([None, RealDictCursor], [("select 1", ""), (update, "logged")]):
-            with expect_report(report, "not part of it", caplog):
-                async with consume(guard, layer, secrets.token_hex(8)):
-                    with contextlib.closing(connect(layer.server.dsn, cursor_factory=factory)) as other, other:
-                        other.cursor().executemany(sql, [()]) if report else other.cursor().execute(sql)
-                        other.cursor().callproc("pg_backend_pid")
-
-    assert run_consumer(test) == 2
-
-
-@pytest.mark.parametrize("start", ["assent.Client('http://127.0.0.1:1')", ""])
-def test_a_connection_of_psycopg2_that_precedes_the_first_block_is_watched(postgresql, start):
-    program = f"""if True:
-        import io, sqlite3, assent, psycopg2
-        {start}
-        other, own, guard = psycopg2.connect({postgresql.dsn!r}), sqlite3.connect(":memory:"), assent.Guard(key=None)
-        guard.create_table(own)
-        with guard.consume(own, {{"id": "1"}}, consumer="credits"):
-            other.cursor().copy_expert("copy account to stdout", io.StringIO())
-            assent._base.scope.log.warning("read")
-            other.cursor().copy_from(io.StringIO("copied\\t0"), "account")"""
-    log = subprocess.run([sys.executable, "-c", program], check=True, capture_output=True, text=True, timeout=90).stderr
-    assert log.startswith("read\na block writes through a driver's connection that is not part of it")
 
 
 @pytest.mark.parametrize("stack", [stacks.Stack(stacks.Driver, "psycopg2", "postgresql")], ids=str)
@@ -658,15 +370,15 @@ def test_a_connection_of_getconn_returns_to_its_pool(run_consumer):
 
 
 @pytest.mark.parametrize("stack", [stack for stack in DRIVERS if stacks.is_async(stack.driver)], ids=str)
-def test_the_write_of_a_task_after_a_successful_block_is_reported(run_consumer, caplog):
+def test_a_task_may_write_after_a_successful_block(run_consumer, caplog):
     async def test(layer, guard, account):
         async def credit(has_ended):
             await has_ended.wait()
             await layer.add(account, 10)
             await layer.end("commit")
 
-        for context, report in (assent.outside, ""), (contextlib.nullcontext, "logged"):
-            with expect_report(report, "after that has ended", caplog):
+        for context in assent.outside, contextlib.nullcontext:
+            with expect_silence(caplog):
                 async with consume(guard, layer, secrets.token_hex(8)):
                     await layer.add(account, 1)
                     with context():
@@ -701,5 +413,18 @@ def test_a_hook_of_the_first_delivery_may_write(run_consumer, caplog):
                     await layer.add(account, 1)
                     layer.on_commit(lambda: stacks.DjangoAccount.objects.using("bank").filter(id=account).update(balance=7))
 
-    with expect_report("", "the consumer", caplog):
+    with expect_silence(caplog):
         assert run_consumer(test) == 7
+
+
+@SESSION
+@PEDANTIC
+def test_pedantic_refuses_a_compensation_that_skips_locked_rows(run_consumer, caplog, strict):
+    async def test(layer, guard, account):
+        for op in "action", "compensate":
+            with expect_refusal(strict and op == "compensate", "SKIP LOCKED", caplog):
+                with guard.enter(layer.handle, make_request(op, account, "5")) as call:
+                    row = layer.handle.get(stacks.Account, account, with_for_update={"skip_locked": True})
+                    row.balance += 1 if call.op == "action" else -1
+
+    assert run_consumer(test) == (1 if strict else 0)

@@ -16,11 +16,11 @@ import starlette.background
 import test_held_blocks
 import test_strict_all
 from processes import until
-from stacks import expect_report
+from test_guard import expect_refusal, expect_silence
 from test_propagation import for_services
 from test_responses import KINDS, respond_inside
 from test_scope import READ, UPDATE
-from test_strict_all import MODES, run_local
+from test_strict_all import run_local
 
 import assent
 
@@ -28,7 +28,8 @@ caller, client, service = test_strict_all.caller, test_strict_all.client, test_s
 no_atomic_requests, settings = test_strict_all.no_atomic_requests, test_strict_all.settings
 participant = test_held_blocks.participant
 EARLY = "before its caller commits"
-HELD = "queues a Celery task while"
+# The setting, whether the effect is in outside(), and whether it is refused.
+MODES = [(False, False, False), (True, False, False), ("all", False, True), ("all", True, False)]
 
 
 @pytest.fixture
@@ -60,33 +61,32 @@ def call_joined(caller, *work):
 
 
 @for_services("django-wsgi", "fastapi-psycopg")
-def test_an_effect_after_a_joined_write_is_reported(caller, service, settings, no_atomic_requests, broker, caplog):
+def test_all_refuses_an_effect_after_a_joined_write(caller, service, settings, no_atomic_requests, broker, caplog):
     def send(effect):
         with assent.outside() if is_declared else contextlib.nullcontext():
             effect()
 
     for effect in send_mail, send_by_smtp, broker.ship.delay:
-        for settings.strict, is_declared, report in MODES:
+        for settings.strict, is_declared, is_refused in MODES:
             before = service.server.balance(caller.account)
-            with expect_report(report, EARLY, caplog):
+            with expect_refusal(is_refused, EARLY, caplog):
                 call_joined(caller, lambda: run_local(service, UPDATE.format(caller.account)), lambda: send(effect))
-            assert service.server.balance(caller.account) == before + (report != "refused")
-            assert broker.count() == (effect == broker.ship.delay and report != "refused")
+            assert service.server.balance(caller.account) == before + (not is_refused)
+            assert broker.count() == (effect == broker.ship.delay and not is_refused)
 
 
 @for_services("django-asgi")
-def test_only_an_effect_that_may_rely_on_a_write_is_reported(caller, service, no_atomic_requests, broker, caplog):
+def test_all_accepts_an_effect_that_cannot_rely_on_a_write(caller, service, settings, no_atomic_requests, broker, caplog):
     def write():
         run_local(service, UPDATE.format(caller.account))
 
-    def undo_write():
-        with contextlib.suppress(KeyError), django.db.transaction.atomic("joined"):
+    def send_after_undone_write():
+        with django.db.transaction.atomic("joined"):
+            with contextlib.suppress(KeyError), django.db.transaction.atomic("joined"):
+                write()
+                raise KeyError
+            send_mail()
             write()
-            raise KeyError
-
-    def send_in_thread():
-        (thread := threading.Thread(target=send_mail)).start()
-        thread.join()
 
     def add_hook(alias):
         return lambda: django.db.transaction.on_commit(broker.ship.delay, alias)
@@ -94,20 +94,20 @@ def test_only_an_effect_that_may_rely_on_a_write_is_reported(caller, service, no
     logger, handler = logging.Logger("admins"), logging.Handler()
     handler.emit = lambda _: send_mail()
     logger.addHandler(handler)
-    for work, report in [((send_mail,), ""), ((send_mail, write), ""), ((undo_write, send_mail), ""),
-                         ((write, lambda: logger.error("low stock")), ""), ((write, add_hook("joined")), ""),
-                         ((write, add_hook("other")), ""), ((write, send_in_thread), "logged")]:
-        with expect_report(report, EARLY, caplog):
+    settings.strict = "all"
+    for work in [(write, lambda: logger.error("low stock")), (send_mail, write),
+                 (send_after_undone_write,), (write, add_hook("joined")), (write, add_hook("other"))]:
+        with expect_silence(caplog):
             call_joined(caller, *work)
     assert broker.count() == 2
-    with expect_report("", EARLY, caplog):
+    with expect_silence(caplog):
         service.then = lambda _: send_mail()
         assert caller.credit().status_code == 200  # without a transaction
 
 
 @for_services("fastapi-psycopg")
 @pytest.mark.parametrize("tasks", [fastapi.BackgroundTasks, starlette.background.BackgroundTasks], ids=["fastapi", "starlette"])
-def test_background_tasks_that_do_not_use_the_transaction_are_reported(caller, service, settings, caplog, tasks):
+def test_all_refuses_background_tasks_that_do_not_use_the_transaction(caller, service, settings, caplog, tasks):
     def respond(background):
         service.then = lambda _: writes and write() or fastapi.Response(background=background)
         with caller.client.transaction(wait=90):
@@ -124,18 +124,31 @@ def test_background_tasks_that_do_not_use_the_transaction_are_reported(caller, s
             pass
 
     writes = True
-    for settings.strict, is_declared, report in MODES:
-        with expect_report(report, EARLY, caplog):
+    for settings.strict, is_declared, is_refused in MODES:
+        with expect_refusal(is_refused, EARLY, caplog):
             respond(gather(notify))
-    settings.strict, is_declared = False, False
-    for writes, background, added in [(False, gather(notify), 0), (True, gather(), 1), (True, gather(write), 2),
-                                      (True, gather(lambda: run_local(service, READ.format(caller.account))), 1),
-                                      (True, starlette.background.BackgroundTask(os.getpid), 1),
-                                      (True, gather(gather(write)), 2)]:
+    is_declared = False
+    for settings.strict, writes, background, added in [
+            ("all", False, gather(notify, write), 1), ("all", True, gather(), 1),
+            ("all", True, gather(lambda: run_local(service, READ.format(caller.account))), 1),
+            ("all", True, starlette.background.BackgroundTask(os.getpid), 1),
+            (True, True, gather(write), 2), (True, True, gather(gather(write)), 2)]:
         before = service.server.balance(caller.account)
-        with expect_report("", EARLY, caplog):
+        with expect_silence(caplog):
             respond(background)
         assert service.server.balance(caller.account) == before + added
+
+
+@for_services("fastapi-psycopg")
+def test_pedantic_refuses_an_error_that_fastapi_sends_as_a_success(caller, service, settings, caplog):
+    service.then = lambda _: run_local(service, UPDATE.format(caller.account)) or result
+    for settings.strict, result, is_refused in [
+            ("all", fastapi.HTTPException(409), False), ("pedantic", fastapi.HTTPException(409), True),
+            ("pedantic", ({"error": "no funds"}, 409), True), ("pedantic", (409, 409), False)]:
+        before = service.server.balance(caller.account)
+        with expect_refusal(is_refused, "as a success", caplog), caller.client.transaction(wait=90):
+            caller.http.post("/hook")
+        assert service.server.balance(caller.account) == before + (not is_refused)
 
 
 def queue_after_block(broker, status=200, amount=10, around=contextlib.nullcontext):
@@ -149,18 +162,17 @@ def queue_after_block(broker, status=200, amount=10, around=contextlib.nullconte
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_task_finds_the_rows_of_a_guarded_block(participant, broker, caplog):
-    with expect_report("logged" if participant.is_async else "", HELD, caplog):
-        assert participant.call(queue_after_block(broker)) == 200
+def test_a_task_finds_the_rows_of_a_block_from_which_a_helper_has_returned(participant, broker):
+    """The synchronous `delay()` cannot await a commit."""
+    participant.check(queue_after_block(broker), "")
     assert (participant.seen, participant.read_stored(), broker.count()) == (100 if participant.is_async else 110, 110, 1)
 
 
 @pytest.mark.parametrize("kind", [kind for kind in KINDS if "driver" not in kind])
-def test_a_refusal_may_follow_a_task_that_needs_no_rows(participant, broker, caplog):
+def test_a_refusal_may_follow_a_task_that_needs_no_rows(participant, broker):
     for options in {"amount": 0}, {"around": assent.outside}:
         participant.begin()
-        with expect_report("", HELD, caplog):
-            assert participant.call(queue_after_block(broker, 409, **options)) == 409
+        participant.check(queue_after_block(broker, 409, **options), "", status=409)
         assert participant.call(respond_inside(200, amount=-10), "compensate") == 200
         assert (participant.read_stored(), broker.count()) == (100, 1)
 

@@ -26,7 +26,7 @@ from processes import until
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from stacks import Account, DjangoAccount, Stack
-from test_guard import KEY, UNSIGNED, make_request
+from test_guard import KEY, UNSIGNED, expect_refusal, expect_silence, make_request
 
 import assent
 import assent.django
@@ -168,7 +168,7 @@ def test_a_retry_inserts_the_objects_of_a_rolled_back_session(assent_client, ban
 
 @pytest.mark.parametrize("way", ["begin", "begin_async", "step"])
 @pytest.mark.parametrize("is_passed", [False, True])
-def test_the_listeners_of_a_sessionmaker_run_or_are_reported(assent_node, assent_client, bank, caplog, way, is_passed):
+def test_the_listeners_of_a_sessionmaker_run_if_it_is_passed(assent_node, assent_client, bank, caplog, way, is_passed):
     def add_bonus(session, *_):
         for account in session.dirty:
             account.balance += 1
@@ -188,7 +188,7 @@ def test_the_listeners_of_a_sessionmaker_run_or_are_reported(assent_node, assent
     sessions = orm.sessionmaker(engine := sqlalchemy.create_engine(bank.servers[0].url))
     sqlalchemy.event.listen(sessions, "before_flush", add_bonus)
     try:
-        with stacks.expect_report("" if is_passed else "logged", "add_bonus of before_flush", caplog):
+        with expect_silence(caplog):
             if way == "begin":
                 with assent.sqlalchemy.begin(assent_client.transaction(wait=90), {Account: ("postgresql", engine)},
                                              factory=sessions if is_passed else None) as session:
@@ -237,16 +237,16 @@ def test_a_message_is_sent_although_a_hook_fails(assent_client, sqlite, layer):
     Stack(layer, "sqlite3", "sqlite").run(sqlite, test)
 
 
-@pytest.mark.parametrize("layer", [stacks.Session, stacks.Django])
-def test_a_message_without_a_write_is_logged(assent_client, sqlite, layer, caplog):
+@pytest.mark.parametrize("strict", [False, "all"])
+def test_all_refuses_a_message_whose_block_has_caught_its_only_write(assent_client, sqlite, caplog, strict):
     async def test(layer):
-        for account, report in ("a", ""), ("missing", "logged"):
-            with stacks.expect_report(report, "its message is sent", caplog), servers.serve(lambda request: (425, b"")) as url:
+        with servers.serve(lambda request: (425, b"")) as url, expect_refusal(strict, "left no write", caplog):
+            with assent_client.transaction("TCC", strict=strict):
                 with assent_client.message_on_commit(layer.handle, [assent.Step("")], query_url=url):
-                    await layer.execute(f"update account set balance = 1 where id = '{account}'")
+                    with pytest.raises(sqlalchemy.exc.IntegrityError):
+                        await layer.execute("insert into account values ('a', -1)")
 
-    sqlite.run("insert into account values ('a', 0)")
-    Stack(layer, "sqlite3", "sqlite").run(sqlite, test)
+    Stack(stacks.Session, "sqlite3", "sqlite").run(sqlite, test)
 
 
 @pytest.mark.parametrize("layer", [stacks.Session, stacks.Django])

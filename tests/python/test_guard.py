@@ -18,11 +18,12 @@ from servers import execute
 
 import assent
 from assent._base import call as _call
-from assent._databases import rows as _rows
 from assent._base.blocking import run
+from assent._base.scope import warn_once
+from assent._databases import rows as _rows
+from assent._databases.local import open_local
 from assent._participants.guard import parse_key
 from assent._participants.guarded_block import run_transaction
-from assent._databases.local import open_local
 
 KEY = "0123456789abcdef"
 UNSIGNED = assent.Guard(key=None)
@@ -39,6 +40,19 @@ def read_vectors(*kinds):
 def make_request(op, xid, token="", incarnation="", namespace=""):
     headers = {"Xid": xid, "Branch": "b", "Op": op, "Token": token, "Incarnation": incarnation, "Namespace": namespace}
     return assent.Request("POST", "/", {f"Assent-{name}": value for name, value in headers.items() if value})
+
+
+@contextlib.contextmanager
+def expect_silence(caplog):
+    warn_once.cache_clear()
+    caplog.clear()
+    yield
+    assert not [record.getMessage() for record in caplog.records if record.name == "assent"]
+
+
+def expect_refusal(is_refused, message, caplog):
+    """What a setting does not refuse is not logged either."""
+    return pytest.raises(assent.Error, match=message) if is_refused else expect_silence(caplog)
 
 
 @pytest.fixture(params=["sqlite", "postgresql", "mariadb", "mysql"])
@@ -506,25 +520,31 @@ def test_the_commit_is_not_asynchronous(postgresql, incarnation, setting, expect
         assert connection.execute("show synchronous_commit").fetchone()[0] == setting
 
 
-def test_a_write_in_a_with_clause_is_a_change(postgresql, caplog):
+@pytest.mark.parametrize("strict", [False, "all", "pedantic"])
+def test_a_write_in_a_with_clause_is_a_change(postgresql, caplog, strict):
     postgresql.run(f"insert into account values ('{(account := secrets.token_hex(8))}', 0)")
     update = f"update account set balance = balance + 1 where id = '{account}' returning 1"
-    engine = stacks.Connection("psycopg", postgresql).create_engine()
-    for sql, report in (f"with u as ({update}) select * from u", ""), ("with u as (select 1) select * from u", "logged"):
-        with stacks.expect_report(report, "changed no row", caplog), engine.connect() as connection:
-            with UNSIGNED.enter(connection, make_request("action", secrets.token_hex(8))):
-                connection.exec_driver_sql(sql)
-    engine.dispose()
+    insert = f"insert into account values ('{account}', 0) on conflict do nothing returning 1"
+    for query, refusing in (update, ()), ("select 1", ("all", "pedantic")), (insert, ("pedantic",)):
+        engine = stacks.Connection("psycopg", postgresql).create_engine()  # a new session has no earlier counts
+        with expect_refusal(strict in refusing, "changed no row", caplog), engine.connect() as connection:
+            with assent.Guard(key=None, strict=strict).enter(connection, make_request("action", secrets.token_hex(8))):
+                connection.exec_driver_sql(f"with u as ({query}) select * from u")
+        engine.dispose()
     assert postgresql.balance(account) == 1
 
 
-def test_an_ignored_option_of_a_session_is_logged(postgresql, caplog):
-    engine = stacks.Connection("psycopg", postgresql).create_engine()
-    for level, report in ("READ COMMITTED", ""), ("SERIALIZABLE", "logged"):
-        with stacks.expect_report(report, "isolation_level is ignored", caplog), sqlalchemy.orm.Session(engine) as session:
-            with UNSIGNED.enter(session, make_request("action", secrets.token_hex(8))), pytest.warns(match="ignored"):
+@pytest.mark.parametrize("strict, level, is_refused", [
+    (False, "SERIALIZABLE", False), ("pedantic", "READ COMMITTED", False), ("pedantic", "SERIALIZABLE", True)])
+def test_pedantic_refuses_an_ignored_option_of_a_session(postgresql, caplog, strict, level, is_refused):
+    engine, account = stacks.Connection("psycopg", postgresql).create_engine(), secrets.token_hex(8)
+    with expect_refusal(is_refused, "isolation_level is ignored", caplog), sqlalchemy.orm.Session(engine) as session:
+        with assent.Guard(key=None, strict=strict).enter(session, make_request("action", account)):
+            with pytest.warns(match="ignored"):
                 session.connection(execution_options={"isolation_level": level})
+            session.add(stacks.Account(id=account, balance=0))
     engine.dispose()
+    assert bool(postgresql.run("select 1 from account where id = %s", [account])) != is_refused
 
 
 def test_a_pipeline_belongs_inside_the_block(postgresql):
@@ -536,17 +556,6 @@ def test_a_pipeline_belongs_inside_the_block(postgresql):
         with UNSIGNED.enter(connection, request), connection.pipeline():
             connection.execute("update account set balance = 1 where id = %s", [account])
     assert postgresql.balance(account) == 1
-
-
-def test_a_with_clause_that_changes_no_row_is_logged(postgresql, caplog):
-    postgresql.run(f"insert into account values ('{(account := secrets.token_hex(8))}', 0)")
-    for name, report in (account + "+", ""), (account, "logged"):
-        engine = stacks.Connection("psycopg", postgresql).create_engine()  # a new session has no earlier counts
-        with stacks.expect_report(report, "have changed no row", caplog), engine.connect() as connection:
-            with UNSIGNED.enter(connection, make_request("action", secrets.token_hex(8))):
-                connection.exec_driver_sql(
-                    f"with i as (insert into account values ('{name}', 0) on conflict do nothing returning 1) select * from i")
-        engine.dispose()
 
 
 @pytest.mark.parametrize("prepares", [False, True])

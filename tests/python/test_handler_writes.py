@@ -25,25 +25,25 @@ from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from stacks import Account, DjangoAccount, enter, resolve
 from test_frameworks import serve_asgi
-from test_guard import UNSIGNED, make_request
+from test_guard import UNSIGNED, expect_refusal, expect_silence, make_request
 from test_propagation import KEY, create_http
-from test_responses import respond_inside
+from test_responses import respond_afterwards, respond_inside
 
 import assent
 import assent.django
 import assent.fastapi
 import assent.flask
-from assent._diagnostics import unseen_writes as _unseen_writes
-from assent._participants import guarded_block as _guarded_block, held_blocks as _held_blocks
 from assent._base.blocking import run
+from assent._participants import guarded_block, held_blocks
 
 participant = test_responses.participant
 FRAMEWORKS = ["django-alias-psycopg", "django-alias-mysqlclient", "flask-session-pymysql", "fastapi-session-asyncpg"]
+AROUND = "before or after its guarded block"
 
 
 @pytest.mark.parametrize("kind", FRAMEWORKS)
 @pytest.mark.parametrize("place", ["before", "after"])
-def test_a_write_beside_the_block_is_reported(participant, place, caplog):
+def test_all_refuses_a_write_beside_the_block(participant, place):
     async def plan(participant, handle, open_block):
         async def write():
             with context():
@@ -57,27 +57,23 @@ def test_a_write_beside_the_block_is_reported(participant, place, caplog):
         return 200, {}
 
     # The first call of a view reveals the guard's setting only after an earlier write.
-    for strict, context, report, status, balance in [
-            (False, contextlib.nullcontext, "logged", 200, 101), (True, contextlib.nullcontext, "logged", 200, 101),
-            (True, assent.outside, "", 200, 101), ("all", contextlib.nullcontext, "logged", 500, 100 + (place == "before")),
-            ("all", contextlib.nullcontext, "logged", 500, 100), ("all", assent.outside, "", 200, 101)]:
-        participant.guard = type(participant.guard)(key=None, strict=strict)
+    for strict, context, refusal, balance in [
+            (False, contextlib.nullcontext, "", 101), (True, contextlib.nullcontext, "", 101),
+            ("all", contextlib.nullcontext, AROUND, 100 + (place == "before")),
+            ("all", contextlib.nullcontext, AROUND, 100), ("all", assent.outside, "", 101)]:
+        participant.set_strict(strict)
         participant.begin()
-        with stacks.expect_report(report, "before or after its guarded block", caplog):
-            assert (participant.call(plan, "compensate"), participant.read_stored()) == (status, balance)
+        participant.check(plan, refusal, "compensate")
+        assert participant.read_stored() == balance
 
 
 @pytest.mark.parametrize("kind", FRAMEWORKS)
 @pytest.mark.parametrize("place", ["before", "after"])
-def test_the_write_of_a_function_beside_the_block_is_reported(participant, place, caplog):
+def test_all_refuses_the_write_of_a_function_beside_the_block(participant, place):
     async def plan(participant, handle, open_block):
         async def query(sql):
-            if handle == "bank":
-                with django.db.connections[handle].cursor() as cursor:
-                    cursor.execute(sql)
-            else:
-                await resolve(handle.execute(sqlalchemy.text(sql)))
-                await resolve(handle.commit())
+            await participant.execute(handle, sql)
+            await resolve(handle == "bank" or handle.commit())
 
         await query(sql if place == "before" else "select 1")
         async with open_block():
@@ -88,11 +84,13 @@ def test_the_write_of_a_function_beside_the_block_is_reported(participant, place
     body = "update account set balance = balance + 1 where id = k; "
     participant.server.run("create or replace function add_one(k varchar(64)) returns int " + (
         f"modifies sql data begin {body}return 1; end" if "mysql" in participant.driver else f"language sql as '{body}select 1'"))
-    for function, report, balance in ("length", "", 100), ("add_one", "logged", 101):
+    for strict, function, refusal, balance in [(False, "add_one", "", 101), ("all", "length", "", 100),
+                                               ("all", "add_one", AROUND, 100)]:
+        participant.set_strict(strict)
         participant.begin()
         sql = f"select {function}('{participant.account}')"
-        with stacks.expect_report(report, "before or after its guarded block", caplog):
-            assert (participant.call(plan, "compensate"), participant.read_stored()) == (200, balance)
+        participant.check(plan, refusal, "compensate")
+        assert participant.read_stored() == balance
 
 
 def create_fastapi_layers(serve, visit, monkeypatch):
@@ -109,14 +107,14 @@ def create_fastapi_layers(serve, visit, monkeypatch):
         visit("middleware")
         return await call_next(request)
 
-    (app := fastapi.FastAPI()).post("/", dependencies=[fastapi.Depends(depend)])(respond)
+    (app := fastapi.FastAPI()).post("/{path}", dependencies=[fastapi.Depends(depend)])(respond)
     app.add_middleware(assent.fastapi.JoinMiddleware, engines={}, client=assent.AsyncClient("127.0.0.1:1"), key="k" * 32)
     app.middleware("http")(surround)
     return app, ["middleware", "dependency", "task", "after yield"]
 
 
 def create_flask_layers(serve, visit, monkeypatch):
-    (app := flask.Flask(__name__)).post("/")(assent.flask.participant(lambda request: serve(request) or ""))
+    (app := flask.Flask(__name__)).post("/<path>")(assent.flask.participant(lambda request, path: serve(request) or ""))
     app.before_request(lambda: visit("before"))
     app.after_request(lambda response: visit("after") or response)
     app.teardown_request(lambda _: visit("teardown"))
@@ -124,8 +122,8 @@ def create_flask_layers(serve, visit, monkeypatch):
 
 
 def create_django_layers(kind, serve, visit, monkeypatch):
-    view = assent.django.participant(lambda request: serve(request) or django.http.HttpResponse())
-    for name, value in {"ROOT_URLCONF": (django.urls.path("", view),), "ASSENT_CLIENT": assent.Client("127.0.0.1:1"),
+    view = assent.django.participant(lambda request, path: serve(request) or django.http.HttpResponse())
+    for name, value in {"ROOT_URLCONF": (django.urls.path("<path>", view),), "ASSENT_CLIENT": assent.Client("127.0.0.1:1"),
                         "ASSENT_PROPAGATION_KEY": "k" * 32, "ASSENT_DATABASES": {}, "VISIT": visit,
                         "MIDDLEWARE": [f"{__name__}.surround_view", "assent.django.JoinMiddleware"] * 2}.items():
         monkeypatch.setattr(django.conf.settings, name, value, raising=False)
@@ -150,7 +148,7 @@ LAYERS = {"fastapi": create_fastapi_layers, "flask": create_flask_layers,
 
 
 @pytest.mark.parametrize("framework", LAYERS)
-def test_a_write_around_the_handler_is_reported(framework, sqlite, monkeypatch, caplog):
+def test_all_refuses_a_write_around_the_handler(framework, sqlite, monkeypatch, caplog):
     def serve(request):
         with guard.enter(sqlite.connect, request):  # of an empty compensation
             pass
@@ -162,7 +160,7 @@ def test_a_write_around_the_handler_is_reported(framework, sqlite, monkeypatch, 
 
     async def send_async(headers):
         async with httpx.AsyncClient(transport=httpx.ASGITransport(app)) as http:
-            await http.post("http://test/", headers=headers)
+            await http.post(url, headers=headers)
 
     def send(headers):
         """In this process, so that it returns only when all layers have ended."""
@@ -171,96 +169,50 @@ def test_a_write_around_the_handler_is_reported(framework, sqlite, monkeypatch, 
                 asyncio.run(send_async(headers))
             else:
                 with httpx.Client(transport=httpx.WSGITransport(app)) as http:
-                    http.post("http://test/", headers=headers)
+                    http.post(url, headers=headers)
         return bool(sqlite.run(f"select 1 from account where id = '{account}'"))
 
     engine = sqlalchemy.create_engine("sqlite://", creator=sqlite.connect, poolclass=sqlalchemy.NullPool)
-    app, places = LAYERS[framework](serve, visit, monkeypatch)
-    for chosen in places:
-        _handler_scope.get_view.cache_clear()
+    for chosen in (places := LAYERS[framework](serve, visit, monkeypatch)[1]):
+        app, _ = LAYERS[framework](serve, visit, monkeypatch)  # whose view has not revealed a setting
+        url = f"http://test/{secrets.token_hex(8)}"
         follows_response = chosen in ("task", "after yield", "request_finished")  # a refusal would lose the write
         # The third row reveals the guard's setting.
-        for strict, context, report, is_stored in [
-                (False, contextlib.nullcontext, "logged", True), (True, contextlib.nullcontext, "logged", True),
-                ("all", assent.outside, "", True), ("all", contextlib.nullcontext, "logged", follows_response)]:
+        for strict, context, is_refused in [
+                (False, contextlib.nullcontext, False), (True, contextlib.nullcontext, False),
+                ("all", assent.outside, False), ("all", contextlib.nullcontext, not follows_response)]:
             guard, account = assent.Guard(key=None, strict=strict), secrets.token_hex(8)
-            with stacks.expect_report(report, "before or after its guarded block", caplog):
-                assert send(make_request("compensate", account, "5").headers) == is_stored, chosen
+            with stacks.expect_report("logged", AROUND, caplog) if is_refused else expect_silence(caplog):
+                assert send(make_request("compensate", account, "5").headers) != is_refused, chosen
     chosen, account = places[0], secrets.token_hex(8)
     assert send({})  # an ordinary request is not watched
 
 
-@pytest.mark.parametrize("framework", ["fastapi", "flask", "django-wsgi", "django-asgi"])
-@pytest.mark.parametrize("status, amount, context, report", [
-    (402, 1, contextlib.nullcontext, "logged"), (200, 1, contextlib.nullcontext, ""), (402, 0, contextlib.nullcontext, ""),
-    (402, 1, assent.outside, ""),
-])
-def test_an_error_response_after_a_commit_is_reported(framework, assent_client, resources, postgresql, monkeypatch, caplog,
-                                                      status, amount, context, report):
-    def respond(response_class, name):
-        with engine.connect() as connection, context(), assent_client.transaction() as tx:
-            tx.join(postgresql.name, connection)
-            connection.exec_driver_sql(f"insert into account values ('{account}', 1)" if amount else "select 1")
-            return response_class(**{name: status})
-
-    async def send_async(path):
-        async with httpx.AsyncClient(transport=httpx.ASGITransport(app)) as http:
-            return (await http.get(f"http://test{path}")).status_code
-
-    def send(path):
-        if framework in ("fastapi", "django-asgi"):
-            return asyncio.run(send_async(path))
-        with httpx.Client(transport=httpx.WSGITransport(app)) as http:
-            return http.get(f"http://test{path}").status_code
-
-    engine, account = sqlalchemy.create_engine(postgresql.url, poolclass=sqlalchemy.NullPool), secrets.token_hex(8)
-    if framework == "fastapi":
-        (app := fastapi.FastAPI()).get("/")(lambda: respond(fastapi.Response, "status_code"))
-    elif framework == "flask":
-        (app := flask.Flask(__name__)).get("/")(lambda: respond(flask.Response, "status"))
-    else:
-        monkeypatch.setattr(django.conf.settings, "MIDDLEWARE", [])
-        monkeypatch.setattr(django.conf.settings, "ROOT_URLCONF", type("Urls", (), {"urlpatterns": [
-            django.urls.path("", lambda request: respond(django.http.HttpResponse, "status"))]}), raising=False)
-        app = django.core.handlers.wsgi.WSGIHandler() if framework == "django-wsgi" else django.core.handlers.asgi.ASGIHandler()
-    with stacks.expect_report(report, "but responds with the status 402", caplog):
-        assert send("/") == status
-    assert len(postgresql.run(f"select 1 from account where id = '{account}'")) == amount
-    with stacks.expect_report("", "but responds with the status", caplog):  # the next request has not committed
-        assert send("/unknown") == 404
-
-
-@pytest.mark.parametrize("remedy, report", [("select 1", "logged"), ("insert into account values ('{}', 1)", "")])
-def test_a_transaction_reports_an_increment_of_no_row(assent_client, bank, caplog, remedy, report):
+@pytest.mark.parametrize("strict, remedy, is_refused", [
+    (False, "select 1", False), ("pedantic", "select 1", True), ("pedantic", "insert into account values ('{}', 1)", False)])
+def test_pedantic_refuses_a_transaction_with_an_increment_of_no_row(assent_client, bank, caplog, strict, remedy, is_refused):
     first = bank.servers[0]
     engine, missing = sqlalchemy.create_engine(first.url, poolclass=sqlalchemy.NullPool), secrets.token_hex(8)
-    with stacks.expect_report(report, "subtracted from no row of account", caplog):
-        with engine.connect() as connection, assent_client.transaction() as tx:
+    with expect_refusal(is_refused, "subtracted from no row of account", caplog):
+        with engine.connect() as connection, assent_client.transaction(strict=strict) as tx:
             tx.join(first.name, connection)
             for sql in bank.sql(-1), bank.sql(1).replace(bank.account, missing), remedy.format(missing):
                 connection.exec_driver_sql(sql)
-    bank.check(99, 100)
+    bank.check(100 if is_refused else 99, 100)
 
 
-@pytest.mark.parametrize("missing", [0, 1])
-@pytest.mark.parametrize("has_other_work", [False, True])
-def test_the_row_counts_of_drivers_decide_both_warnings(assent_client, bank, caplog, missing, has_other_work):
-    def transfer():
-        with assent_client.transaction() as tx:
-            for index, (server, connection) in enumerate(zip(bank.servers, bank.connections)):
+@pytest.mark.parametrize("hits", [(False, True), (True, False), (False, False)], ids=str)
+def test_pedantic_reads_the_row_counts_of_a_transactions_drivers(assent_client, bank, caplog, hits):
+    with expect_refusal(any(hits), "subtracted from no row of account", caplog):
+        with assent_client.transaction(strict="pedantic") as tx:
+            for server, connection, is_hit in zip(bank.servers, bank.connections, hits):
                 tx.join(server.name, connection)
-                is_missed = index == missing or not has_other_work
-                connection.cursor().execute(bank.sql(1).replace(bank.account, "unknown") if is_missed else bank.sql(1))
-            return "", 402
-
-    (app := flask.Flask(__name__)).get("/")(transfer)
-    with stacks.expect_report("logged" * has_other_work, "subtracted from no row of account", caplog):
-        assert app.test_client().get("/").status_code == 402
-    assert ("but responds with the status 402" in caplog.text) == has_other_work
+                connection.cursor().execute(bank.sql(1) if is_hit else bank.sql(1).replace(bank.account, "unknown"))
+    bank.check(100, 100)
 
 
 @pytest.mark.parametrize("kind", FRAMEWORKS)
-def test_a_successful_action_without_a_write_is_reported(participant, caplog):
+def test_the_diagnostics_refuse_a_successful_call_without_a_write(participant):
     async def declare(participant, handle, open_block):
         with assent.outside():
             return await idle(participant, handle, open_block)
@@ -274,20 +226,22 @@ def test_a_successful_action_without_a_write_is_reported(participant, caplog):
         return 200, {}
 
     idle = respond_inside(200, amount=0)
-    for strict, plan, op, report, status in [
-            (False, idle, "action", "logged", 200), (True, idle, "try", "logged", 200), ("all", idle, "action", "logged", 500),
-            ("all", declare, "action", "", 200), ("all", idle, "compensate", "", 200),
-            ("all", respond_inside(200), "try", "", 200),
+    for strict, plan, op, refusal, status in [
+            (False, idle, "action", "", 200), (True, idle, "try", "", 200), ("all", idle, "action", "changed no row", 200),
+            ("all", read, "try", "changed no row", 200), ("all", declare, "action", "", 200),
+            ("all", idle, "compensate", "", 200), ("all", respond_inside(200), "try", "", 200),
             *(("all", respond_inside(status, amount=0), "action", "", status) for status in (202, 409, 425))]:
-        participant.guard = type(participant.guard)(key=None, strict=strict)
+        participant.set_strict(strict)
         participant.begin()
-        with stacks.expect_report(report, "has changed no row", caplog):
-            assert participant.call(plan, op) == status
-    for plan, report in (idle, ""), (read, "logged"), (respond_inside(200, amount=-10), ""):
+        participant.check(plan, refusal, op, status)
+    for strict, plan, refusal in [
+            ("all", read, ""), ("pedantic", idle, "the rollback counts as done"), ("pedantic", read, "has used the database"),
+            ("pedantic", respond_inside(200, amount=-10), "")]:
+        participant.set_strict(False)  # or the compensation, which has the same path, would have to read `call.op`
         participant.begin()
-        assert participant.call(respond_inside(200)) == 200
-        with stacks.expect_report(report, "compensate has used the database and changed no row", caplog):
-            assert participant.call(plan, "compensate") == 200
+        participant.check(respond_inside(200), "")
+        participant.set_strict(strict)
+        participant.check(plan, refusal, "compensate")
 
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient", "fastapi-session-asyncpg"])
@@ -313,8 +267,8 @@ def test_a_repeatable_call_loses_no_update(participant, has_rival, op):
 
 
 @pytest.mark.parametrize("kind", ["flask-session-psycopg", "flask-session-pymysql", "fastapi-session-asyncpg"])
-@pytest.mark.parametrize("rows, rival, verbs", [(1, None, "u"), (1, 0, "usu"), (2, None, "ssu"), (2, 0, "ssu"), (2, 1, "ssu")])
-def test_the_update_of_one_number_is_its_own_check(participant, rows, rival, verbs):
+@pytest.mark.parametrize("rows, rival, verbs", [(1, None, "su"), (1, 0, "su"), (2, None, "ssu"), (2, 0, "ssu"), (2, 1, "ssu")])
+def test_each_updated_object_costs_one_query(participant, rows, rival, verbs):
     """`rival` is the row that another transaction changes, and `verbs` are the initials of the flush's statements."""
     def note_statement(connection, cursor, sql, *_):
         initials.append(sql[0].lower())
@@ -373,14 +327,14 @@ def test_an_update_through_a_trigger_loses_no_change_that_commits_meanwhile(part
 
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient", "flask-session-psycopg"])
-@pytest.mark.parametrize("rival", [0, 5])
+@pytest.mark.parametrize("strict, rival", [("all", 5), ("pedantic", 0), ("pedantic", 5)])
 @pytest.mark.parametrize("way", ["consume", "action", "try"])
-def test_a_block_without_an_adapter_reports_a_lost_update(participant, rival, way, caplog):
+def test_pedantic_refuses_a_lost_update_of_a_block_without_a_handler(participant, strict, rival, way, caplog):
     participant.begin()
-    guard, name = assent.Guard(key=None, strict="all"), secrets.token_hex(8)
-    request = make_request(way, name)
+    guard, name = assent.Guard(key=None, strict=strict), secrets.token_hex(8)
+    request, is_refused = make_request(way, name), strict == "pedantic" and rival > 0
     opened = contextlib.nullcontext("bank") if participant.handle == "alias" else orm.Session(participant.engine)
-    with opened as handle, stacks.expect_report("logged" if rival else "", "overwrites a row of account", caplog):
+    with opened as handle, expect_refusal(is_refused, "overwrites a row of account", caplog):
         with guard.consume(handle, {"id": name}, consumer="debits") if way == "consume" else guard.enter(handle, request):
             key = participant.account
             row = DjangoAccount.objects.using(handle).get(id=key) if handle == "bank" else handle.get(Account, key)
@@ -390,7 +344,7 @@ def test_a_block_without_an_adapter_reports_a_lost_update(participant, rival, wa
             row.balance -= 10
             if handle == "bank":
                 row.save()
-    assert participant.read_stored() == 90
+    assert participant.read_stored() == (105 if is_refused else 90)
 
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient"])
@@ -419,69 +373,63 @@ def test_an_object_that_precedes_the_block_loses_no_update(participant, changes,
 
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient", "fastapi-session-asyncpg"])
-@pytest.mark.parametrize("value, status, is_declared, report", [
-    ("balance + 1", 200, False, "logged"), ("balance + 1", 409, False, ""), ("balance + 1", 200, True, ""), ("7", 200, False, ""),
-])
-def test_an_increment_of_no_row_beside_other_work_is_reported(participant, caplog, value, status, is_declared, report):
-    async def plan(participant, handle, open_block):
-        sql = f"update account set balance = {value} where id = 'unknown'"
-        async with open_block():
-            await participant.add(handle, 10)
-            with assent.outside() if is_declared else contextlib.nullcontext():
-                await resolve(django.db.connections[handle].cursor().execute(sql) if handle == "bank" else handle.execute(
-                    sqlalchemy.text(sql)))
-        return status, {}
-
-    participant.begin()
-    with stacks.expect_report(report, "subtracted from no row of account", caplog):
-        assert participant.call(plan) == status
-
-
-@pytest.mark.parametrize("kind", ["flask-driver-psycopg", "fastapi-owned-aiomysql", "flask-owned-psycopg"])
-@pytest.mark.parametrize("op, hits, status, report", [
-    ("action", [True], 200, ""), ("action", [False], 409, ""), ("action", [False], 200, "action or try has changed no row"),
-    ("action", [True, False], 200, "subtracted from no row"), ("compensate", [False], 200, "compensate has used the database"),
-])
-def test_the_row_counts_of_a_guarded_driver_are_checked(participant, caplog, op, hits, status, report):
-    async def plan(participant, handle, open_block):
-        async with open_block():
-            for is_hit in hits:
-                await resolve((await resolve(participant.connection.cursor())).execute(
-                    f"update account set balance = balance + 1 where id = '{participant.account * is_hit}'"))
-        return status, {}
-
-    participant.begin()
-    assert op == "action" or participant.call(respond_inside(200)) == 200
-    with stacks.expect_report("logged" * bool(report), report or "no row", caplog):
-        assert participant.call(plan, op) == status
-
-
-@pytest.mark.parametrize("kind", ["django-alias-psycopg", "django-alias-mysqlclient"])
-def test_an_advisory_lock_that_ends_before_the_commit_is_reported(participant, caplog):
+def test_pedantic_refuses_an_increment_of_no_row_beside_other_work(participant):
     async def plan(participant, handle, open_block):
         async with open_block():
             await participant.add(handle, 10)
-        django.db.connections[handle].cursor().execute(sql)
-        return 200, {}
+            with context():
+                await participant.execute(handle, f"update account set balance = {value} where id = 'unknown'")
+        participant.seen = participant.read_stored()
+        return status, {}
 
-    unlock = "select pg_advisory_unlock(7)" if "psycopg" in participant.driver else "select RELEASE_LOCK('a')"
-    for sql, report in ("select 1", ""), (unlock, "logged"):
+    for strict, value, status, context, refusal, seen, stored in [
+            (False, "balance + 1", 200, contextlib.nullcontext, "", 110, 110),
+            ("all", "balance + 1", 200, contextlib.nullcontext, "", 110, 110),
+            ("pedantic", "balance + 1", 200, contextlib.nullcontext, "subtracted from no row of account", 100, 100),
+            ("pedantic", "balance + 1", 409, contextlib.nullcontext, "", 100, 100),
+            ("pedantic", "balance + 1", 200, assent.outside, "", 110, 110),
+            ("pedantic", "7", 200, contextlib.nullcontext, "", 110, 110)]:
+        participant.set_strict(strict)
         participant.begin()
-        with stacks.expect_report(report, "releases an advisory lock", caplog):
-            assert participant.call(plan) == 200
+        participant.check(plan, refusal, status=status)
+        assert (participant.seen, participant.read_stored()) == (seen, stored)
+
+
+@pytest.mark.parametrize("kind", ["fastapi-owned-aiomysql", "flask-owned-psycopg"])
+def test_pedantic_reads_the_row_counts_of_a_guarded_driver(participant):
+    async def plan(participant, handle, open_block):
+        async with open_block():
+            for key in (participant.account * is_hit for is_hit in hits):
+                await participant.execute(handle, f"update account set balance = balance + 1 where id = '{key}'")
+        return status, {}
+
+    for op, hits, status, refusal, stored in [
+            ("action", [True], 200, "", 101), ("action", [False], 409, "", 100),
+            ("action", [False], 200, "action or try has changed no row", 100),
+            ("action", [True, False], 200, "subtracted from no row", 100),
+            ("compensate", [False], 200, "compensate has used the database", 110)]:
+        participant.set_strict(False)
+        participant.begin()
+        assert op == "action" or participant.call(respond_afterwards(200)) == 200
+        participant.set_strict("pedantic")
+        participant.check(plan, refusal, op, status)
+        assert participant.read_stored() == stored
 
 
 @pytest.mark.parametrize("driver", ["psycopg", "asyncpg"])
-@pytest.mark.parametrize("seconds, rows, report", [(90, 1, ""), (0, 2, "logged")])
-def test_a_lock_around_a_block_protects_its_rows(postgresql, caplog, monkeypatch, driver, seconds, rows, report):
+@pytest.mark.parametrize("seconds, rows", [(90, 1), (0, 2)])
+def test_a_lock_around_a_block_protects_its_rows(postgresql, caplog, monkeypatch, driver, seconds, rows):
     """The first handler responds only once the second waits for it, or has run its block."""
+    async def insert(session, request):
+        async with enter(guard.enter(session, request)):
+            if not await resolve(session.scalar(sqlalchemy.text(f"select count(*) {of_test}"))):
+                session.add(Account(id=prefix + secrets.token_hex(4), balance=0))
+            return request  # so that the block waits for the response
+
     async def insert_once(request):
         async with enter((AsyncSession if is_async else orm.Session)(engine)) as session:
             async with enter(lock):
-                async with enter(guard.enter(session, request)):
-                    if not await resolve(session.scalar(sqlalchemy.text(f"select count(*) {of_test}"))):
-                        session.add(Account(id=prefix + secrets.token_hex(4), balance=0))
-                finished.append(request)
+                finished.append(await insert(session, request))
             if len(finished) == 1:
                 await asyncio.to_thread(has_arrived.wait, 90) if is_async else has_arrived.wait(90)
             has_arrived.set()
@@ -489,7 +437,7 @@ def test_a_lock_around_a_block_protects_its_rows(postgresql, caplog, monkeypatch
     async def note_arrival(*arguments):
         if finished and seconds:
             threading.Timer(0.2, has_arrived.set).start()  # a block that did not wait would have run by then
-        await _held_blocks.await_held_blocks(*arguments)
+        await held_blocks.await_held_blocks(*arguments)
 
     def handle_blocking(request: assent.fastapi.Incoming):
         run(insert_once(request))
@@ -497,14 +445,14 @@ def test_a_lock_around_a_block_protects_its_rows(postgresql, caplog, monkeypatch
     async def handle_async(request: assent.fastapi.Incoming):
         await insert_once(request)
 
-    monkeypatch.setattr(_held_blocks, "WAIT_SECONDS", seconds)
-    monkeypatch.setattr(_guarded_block, "await_held_blocks", note_arrival)
+    monkeypatch.setattr(held_blocks, "WAIT_SECONDS", seconds)
+    monkeypatch.setattr(guarded_block, "await_held_blocks", note_arrival)
     is_async, prefix, finished, has_arrived = driver == "asyncpg", secrets.token_hex(8), [], threading.Event()
     of_test, url = f"from account where id like '{prefix}%'", postgresql.url.replace("psycopg", driver)
     engine = (create_async_engine if is_async else sqlalchemy.create_engine)(url, poolclass=sqlalchemy.NullPool)
     guard, lock = (assent.AsyncGuard(key=None), asyncio.Lock()) if is_async else (UNSIGNED, threading.Lock())
     (app := fastapi.FastAPI()).post("/")(handle_async if is_async else handle_blocking)
-    with stacks.expect_report(report, "slow handler", caplog), serve_asgi(app) as address:
+    with expect_silence(caplog), serve_asgi(app) as address:
         with httpx.Client(trust_env=False, timeout=90) as http, concurrent.futures.ThreadPoolExecutor() as pool:
             responses = pool.map(lambda n: http.post(address, headers=make_request("action", f"{prefix}{n}", "5").headers), "ab")
             assert [response.status_code for response in responses] == [200, 200]
@@ -513,8 +461,10 @@ def test_a_lock_around_a_block_protects_its_rows(postgresql, caplog, monkeypatch
 
 @pytest.mark.parametrize("name", ["mariadb", "mysql"])
 @pytest.mark.parametrize("way", ["guard", "step", "request"])
-def test_the_library_leaves_the_snapshot_to_the_first_read(request, assent_client, name, way):
+@pytest.mark.parametrize("strict", [False, "pedantic"])
+def test_the_library_leaves_the_snapshot_to_the_first_read(request, assent_client, name, way, strict):
     def read_after_other_commit(session):
+        assent.accept_warnings()
         server.run("update account set balance = 2 where id = %s", [account])
         seen.append(session.get(Account, account).balance)
 
@@ -525,33 +475,13 @@ def test_the_library_leaves_the_snapshot_to_the_first_read(request, assent_clien
     register(assent_client, server := request.getfixturevalue(name))
     engine, seen = sqlalchemy.create_engine(server.url, poolclass=sqlalchemy.NullPool), []
     server.run("insert into account values (%s, 1)", [account := secrets.token_hex(8)])
-    _unseen_writes.views.clear()
-    _unseen_writes.table_hashes.clear()
     (app := fastapi.FastAPI()).post("/")(handle)
-    app.add_middleware(assent.fastapi.JoinMiddleware, engines={server.name: engine}, client=assent_client, key=KEY)
+    app.add_middleware(assent.fastapi.JoinMiddleware, engines={server.name: engine}, client=assent_client, key=KEY, strict=strict)
     if way == "guard":
-        with orm.Session(engine) as session, UNSIGNED.enter(session, make_request("try", account)):
+        with orm.Session(engine) as session, assent.Guard(key=None, strict=strict).enter(session, make_request("try", account)):
             read_after_other_commit(session)
     else:
-        with serve_asgi(app) as url, create_http(url) as http, assent_client.transaction(wait=90):
+        with serve_asgi(app) as url, create_http(url) as http, assent_client.transaction(wait=90, strict=strict):
             step = assent.Steps(engine, url=url, key=KEY).saga_step(compensate=lambda _: None)(read_after_other_commit)
             step() if way == "step" else http.post("/")
     assert seen == [2]
-
-
-@pytest.mark.parametrize("way", ["given connection", "use"])
-def test_the_catalog_of_mysql_is_that_of_the_blocks_database(mysql, monkeypatch, way):
-    monkeypatch.setattr(_unseen_writes, "views", {})
-    mysql.run("create or replace view rich as select * from account")
-    account = secrets.token_hex(8)
-    given = {"creator": functools.cache(lambda: mysql.connect()), "poolclass": sqlalchemy.StaticPool} if way != "use" else {}
-    engine = sqlalchemy.create_engine(mysql.url.removesuffix("bank"), **given)
-    with engine.connect() as connection:
-        connection.exec_driver_sql("use bank")
-        connection.commit()
-        with orm.Session(connection) as session, UNSIGNED.enter(session, make_request("try", account)):
-            session.add(stacks.Account(id=account, balance=1))
-    engine.dispose()
-    mysql.run("drop view rich")
-    assert mysql.balance(account) == 1
-    assert ["rich" in names for _, names in _unseen_writes.views.values()] == [True]

@@ -1,4 +1,4 @@
-"""What a handler does between the end of its guarded block and its response, for which the commit waits."""
+"""What a handler does between a `return` from its guarded block and its response, for which the commit waits."""
 import asyncio
 import concurrent.futures
 import contextlib
@@ -23,9 +23,9 @@ from test_responses import KINDS, respond_inside
 import assent.django
 import assent.fastapi
 import assent.sqlalchemy
-from assent._integrations.django import local as _django
-from assent._participants import guarded_block as _guarded_block
 from assent._base.blocking import run
+from assent._integrations.django.steps import suspend_transactions
+from assent._participants.guarded_block import GuardedBlock
 
 participant = test_responses.participant
 do_work = respond_inside(200)
@@ -82,7 +82,7 @@ def test_the_response_waits_for_the_early_commit_of_a_task(participant, fails):
         assert (participant.call(plan), participant.read_stored()) == ((500, 100) if fails else (200, 110))
 
 
-def test_ongoing_rolls_back_the_idle_block_of_a_dependency(sqlite, monkeypatch):
+def test_ongoing_rolls_back_the_idle_block_of_a_dependency(sqlite):
     def admit(request: assent.fastapi.Incoming):
         with orm.Session(engine) as session, UNSIGNED.enter(session, request) as call:
             yield session if call.first else None
@@ -93,7 +93,6 @@ def test_ongoing_rolls_back_the_idle_block_of_a_dependency(sqlite, monkeypatch):
         if session is not None:
             session.add(Account(id="a", balance=0))
 
-    monkeypatch.setattr(_guarded_block, "ongoing", set())
     app, engine, delays = fastapi.FastAPI(), sqlalchemy.create_engine(sqlite.url), [425, 425]
     app.post("/")(debit)
     headers = make_request("action", secrets.token_hex(8), "5").headers
@@ -102,29 +101,19 @@ def test_ongoing_rolls_back_the_idle_block_of_a_dependency(sqlite, monkeypatch):
     engine.dispose()
 
 
-def test_ongoing_within_a_block_on_an_open_connection_is_reported(sqlite, caplog):
-    def debit(request: assent.fastapi.Incoming):
-        with contextlib.closing(sqlite.connect()) as connection, UNSIGNED.enter(connection, request):
-            return fastapi.Response(status_code=425)
-
-    (app := fastapi.FastAPI()).post("/")(debit)
-    with expect_report("logged", "a repetition skips the rest", caplog):
-        fastapi.testclient.TestClient(app).post("/", headers=make_request("action", secrets.token_hex(8), "5").headers)
-
-
-async def take_connection(participant, handle):
-    if participant.handle == "session":
-        return await resolve(handle.connection())
-    return django.db.connections["bank"].connection if participant.handle == "alias" else participant.connection
+async def keep_connection(participant, handle, open_block):
+    async with open_block():
+        await participant.add(handle, 10)
+        if participant.handle == "session":
+            return await resolve(handle.connection())
+        return django.db.connections["bank"].connection if participant.handle == "alias" else participant.connection
 
 
 @pytest.mark.parametrize("kind", SESSIONS + ALIASES)
 @pytest.mark.parametrize("ending", ["rollback", "error"])
 def test_a_connection_that_is_kept_from_the_block_cannot_end_it_unnoticed(participant, ending):
     async def plan(participant, handle, open_block):
-        async with open_block():
-            await participant.add(handle, 10)
-            is_alias, kept = participant.handle == "alias", await take_connection(participant, handle)
+        is_alias, kept = participant.handle == "alias", await keep_connection(participant, handle, open_block)
         if ending == "rollback":
             await resolve(kept.rollback())
         else:
@@ -141,9 +130,7 @@ def test_a_connection_that_is_kept_from_the_block_cannot_end_it_unnoticed(partic
 @pytest.mark.parametrize("ending, statuses, balance", [("commit", [500, 500], 110), ("rollback", [409, 409], 100)])
 def test_a_refusal_after_the_handler_has_ended_the_transaction(participant, writes_again, ending, statuses, balance):
     async def plan(participant, handle, open_block):
-        async with open_block():
-            await participant.add(handle, 10)
-            kept = await take_connection(participant, handle)
+        kept = await keep_connection(participant, handle, open_block)
         await resolve(getattr(kept, ending)())
         if writes_again:
             execute = kept.exec_driver_sql if participant.handle == "session" else (await resolve(kept.cursor())).execute
@@ -164,8 +151,8 @@ def test_the_commit_of_a_repetition_is_not_taken_for_that_of_a_refusal(participa
         with contextlib.closing(participant.server.connect()) as connection, UNSIGNED.enter(connection, request):
             connection.cursor().execute(f"update account set balance = balance + 10 where id = '{participant.account}'")
 
-    check_rollback = _guarded_block.GuardedBlock._check_rollback
-    monkeypatch.setattr(_guarded_block.GuardedBlock, "_check_rollback", repeat_first)
+    check_rollback = GuardedBlock._check_rollback
+    monkeypatch.setattr(GuardedBlock, "_check_rollback", repeat_first)
 
     async def plan(participant, handle, open_block):
         await do_work(participant, handle, open_block)
@@ -301,7 +288,7 @@ def test_a_step_commits_the_block_if_it_needs_its_database(participant, alias, r
         return status, {}
 
     async def read_in_step():
-        with _django.suspend_transactions(alias):
+        with suspend_transactions(alias):
             assert not reads or DjangoAccount.objects.using("bank").get(id=participant.account).balance == 110
 
     assert (participant.call(plan), participant.read_stored()) == (status, 110 if reads else 100)
@@ -332,11 +319,3 @@ def test_a_deferred_constraint_fails_its_own_atomic_after_the_block(participant)
     participant.server.run(f"create table {(table := 'seat' + participant.account)} (id int unique initially deferred)")
     assert (participant.call(plan), participant.read_stored()) == (200, 110)
     participant.server.run(f"drop table {table}")
-
-
-def test_a_compensation_that_skips_locked_rows_is_logged(postgresql, caplog):
-    engine, xid = sqlalchemy.create_engine(postgresql.url, poolclass=sqlalchemy.NullPool), secrets.token_hex(8)
-    for op, report in ("action", ""), ("compensate", "logged"):
-        with expect_report(report, "SKIP LOCKED", caplog), orm.Session(engine) as session:
-            with UNSIGNED.enter(session, make_request(op, xid, "5")):
-                session.get(Account, xid, with_for_update={"skip_locked": True})

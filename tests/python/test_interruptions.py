@@ -17,7 +17,8 @@ from stacks import enter, resolve
 from test_guard import make_request
 
 import assent
-from assent._databases import database as _database, deadlines as _deadlines, drivers as _drivers, mysql as _mysql, postgresql as _postgresql, sqlite as _sqlite
+from assent._databases import database as _database, deadlines as _deadlines, drivers as _drivers
+from assent._databases import mysql as _mysql, postgresql as _postgresql, sqlite as _sqlite
 
 POINTS_MAX = 300
 

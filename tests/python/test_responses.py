@@ -2,7 +2,6 @@
 
 Each row calls the action as the coordinator would, and compares the account with the outcome that it would report.
 """
-import concurrent.futures
 import contextlib
 import functools
 import secrets
@@ -25,7 +24,7 @@ from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
 from stacks import Account, DjangoAccount, Stack, enter, resolve
 from test_frameworks import serve_asgi
-from test_guard import make_request
+from test_guard import expect_silence, make_request
 
 import assent
 import assent.django
@@ -40,7 +39,24 @@ class Participant:
     def __init__(self, kind, server):
         self.framework, self.handle, self.driver = kind.split("-")
         self.server, self.is_async, self.hooks = server, stacks.is_async(self.driver), []
+        self.path = f"/{secrets.token_hex(8)}"  # the diagnostics remember the setting of a path
+        self.error = None  # that has left the last call
         self.guard = (assent.AsyncGuard if self.is_async else assent.Guard)(key=None, strict=self.handle == "owned")
+
+    def set_strict(self, strict):
+        self.guard = type(self.guard)(key=None, strict=strict)
+
+    def note_error(self, error):
+        self.error = error
+        return 500
+
+    async def execute(self, handle, sql):
+        if self.handle == "session":
+            await resolve(handle.execute(sqlalchemy.text(sql)))
+        else:
+            connection = django.db.connections[handle] if self.handle == "alias" else self.connection
+            await resolve((cursor := await resolve(connection.cursor())).execute(sql))
+            await resolve(cursor.close())
 
     @contextlib.asynccontextmanager
     async def open_handle(self):
@@ -68,8 +84,7 @@ class Participant:
             DjangoAccount.objects.using("bank").filter(id=self.account).update(balance=django.db.models.F("balance") + amount)
             django.db.transaction.on_commit(self.note_commit, "bank")
         elif self.handle in ("driver", "owned"):
-            cursor = await resolve(self.connection.cursor())
-            await resolve(cursor.execute(f"update account set balance = balance + {amount} where id = '{self.account}'"))
+            await self.execute(handle, f"update account set balance = balance + {amount} where id = '{self.account}'")
         else:
             (await resolve(handle.get(Account, self.account))).balance += amount
 
@@ -122,17 +137,17 @@ class Participant:
 
         def send(headers):
             try:
-                return view(django.test.RequestFactory().post("/", headers=headers)).status_code
-            except (KeyError, assent.Error):
-                return 500
+                return view(django.test.RequestFactory().post(self.path, headers=headers)).status_code
+            except (KeyError, assent.Error) as error:
+                return self.note_error(error)
 
         return send
 
     def start_flask(self, stack):
         app = flask.Flask(__name__)
-        app.logger.disabled = True
-        app.post("/")(assent.flask.participant(lambda request: self.serve_blocking(request)[::-1]))
-        return lambda headers: app.test_client().post("/", headers=headers).status_code
+        app.log_exception = lambda info: self.note_error(info[1])
+        app.post(self.path)(assent.flask.participant(lambda request: self.serve_blocking(request)[::-1]))
+        return lambda headers: app.test_client().post(self.path, headers=headers).status_code
 
     def start_fastapi(self, stack):
         def respond(request: assent.fastapi.Incoming, response: fastapi.Response):
@@ -143,8 +158,9 @@ class Participant:
             return fastapi.responses.JSONResponse(*(await self.serve(request))[::-1])
 
         app, router = fastapi.FastAPI(), fastapi.APIRouter()
-        (router if self.is_async else app).post("/")(respond_async if self.is_async else respond)
+        (router if self.is_async else app).post(self.path)(respond_async if self.is_async else respond)
         app.include_router(router)
+        app.exception_handler(Exception)(lambda _, error: fastapi.Response(status_code=self.note_error(error)))
 
         @app.delete("/")
         async def dispose():
@@ -154,7 +170,7 @@ class Participant:
         http = stack.enter_context(httpx.Client(trust_env=False, verify=False, timeout=90, headers={"Connection": "close"}))
         if self.is_async:  # in the event loop of its connections
             stack.callback(http.delete, url)
-        return lambda headers: http.post(url, headers=headers).status_code
+        return lambda headers: http.post(url + self.path, headers=headers).status_code
 
 
 def respond_inside(status, body=None, amount=10):
@@ -163,6 +179,16 @@ def respond_inside(status, body=None, amount=10):
             if call.first and amount:
                 await participant.add(handle, amount)
             return status, body or {}
+    return plan
+
+
+def respond_afterwards(status, amount=10):
+    async def plan(participant, handle, open_block):
+        async with open_block() as call:
+            if call.first and amount:
+                await participant.add(handle, amount)
+        participant.seen = participant.read_stored()
+        return status, {}
     return plan
 
 
@@ -201,7 +227,7 @@ KINDS = ["django-alias-psycopg", "django-alias-mysqlclient", "django-alias-sqlit
 
 
 @pytest.fixture
-def participant(request, kind):
+def participant(request, kind, caplog):
     server = request.getfixturevalue(stacks.SERVERS[stacks.DIALECTS[kind.split("-")[2]].partition("+")[0]][0])
     participant = Participant(kind, server)
 
@@ -210,10 +236,16 @@ def participant(request, kind):
         server.run(f"insert into account values ('{participant.account}', 100)")
 
     def call(plan, op="action"):
-        participant.plan = plan
+        participant.plan, participant.error = plan, None
         return send(make_request(op, participant.account, "5").headers)
 
-    participant.begin, participant.call = begin, call
+    def check(plan, refusal, op="action", status=200):
+        """Without the message of a `refusal`, the call must get `status`, and nothing is logged."""
+        with contextlib.nullcontext() if refusal else expect_silence(caplog):
+            assert call(plan, op) == (500 if refusal else status), participant.error
+        assert not refusal or refusal in str(participant.error)
+
+    participant.begin, participant.call, participant.check = begin, call, check
     with participant.start() as send:
         begin()
         yield participant
@@ -265,22 +297,17 @@ def test_only_a_successful_response_commits(participant):
 
 @pytest.mark.parametrize("kind", [kind for kind in KINDS if "driver" in kind])
 @pytest.mark.parametrize("is_strict", [False, True])
-def test_an_error_after_a_committed_block_stops_only_a_strict_guard(participant, is_strict, caplog):
-    async def plan(participant, handle, open_block):
-        async with open_block():
-            await participant.add(handle, 25)
-        return status, {}
-
-    participant.guard = assent.Guard(key=None, strict=is_strict)
-    for status, op, balance in (409, "compensate", 100), (503, "action", 125):
+def test_an_error_after_a_commit_without_a_write_stops_only_a_strict_guard(participant, is_strict, caplog):
+    participant.set_strict(is_strict)
+    for status, op in (409, "compensate"), (503, "action"):
         participant.begin()
-        assert (participant.call(plan), "and then responded with an error" in caplog.text) == (status, True)
-        found = participant.call(work_unconditionally, op), participant.read_stored()
-        assert found == ((500, 125) if is_strict else (200, balance))
+        with stacks.expect_report("logged", "and then responded with an error", caplog):
+            assert participant.call(respond_afterwards(status, amount=0)) == status
+        assert participant.call(respond_afterwards(200, amount=0), op) == (500 if is_strict else 200)
 
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "fastapi-session-psycopg"])
-def test_a_block_whose_writes_were_all_rolled_back_is_reported(participant, caplog):
+def test_all_refuses_a_block_whose_writes_were_all_rolled_back(participant):
     async def plan(participant, handle, open_block):
         async with open_block():
             with contextlib.suppress(KeyError), context():
@@ -288,16 +315,16 @@ def test_a_block_whose_writes_were_all_rolled_back_is_reported(participant, capl
                     await participant.add(handle, 10)
                     await resolve(handle == "bank" or handle.flush())
                     raise KeyError
-        return 409 if status == 409 else 200, {}
+        return status, {}
 
-    for strict, context, report, status in [
-            (False, contextlib.nullcontext, "logged", 200), (True, contextlib.nullcontext, "logged", 200),
-            ("all", contextlib.nullcontext, "", 500), ("all", assent.outside, "", 200),
-            ("all", contextlib.nullcontext, "", 409)]:
-        participant.guard = type(participant.guard)(key=None, strict=strict)
+    for strict, context, status, refusal in [
+            (False, contextlib.nullcontext, 200, ""), (True, contextlib.nullcontext, 200, ""),
+            ("all", contextlib.nullcontext, 200, "left no write, but counts as done"), ("all", assent.outside, 200, ""),
+            ("all", contextlib.nullcontext, 409, "")]:
+        participant.set_strict(strict)
         participant.begin()
-        with stacks.expect_report(report, "left no write, but counts as done", caplog) if status != 500 else context():
-            assert (participant.call(plan), participant.read_stored()) == (status, 100)
+        participant.check(plan, refusal, status=status)
+        assert participant.read_stored() == 100
 
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "flask-session-pymysql"])
@@ -326,7 +353,7 @@ def test_a_failed_hook_is_reported(participant, caplog):
 
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "fastapi-session-psycopg"])
-def test_a_second_block_of_one_request_is_reported(participant, caplog):
+def test_all_refuses_a_second_block_of_one_request(participant):
     async def plan(participant, handle, open_block):
         for context in contextlib.nullcontext, second:
             with context():
@@ -335,14 +362,13 @@ def test_a_second_block_of_one_request_is_reported(participant, caplog):
                         await participant.add(handle, 10)
         return 200, {}
 
-    for is_strict, second, report in [(False, contextlib.nullcontext, "logged"), (True, contextlib.nullcontext, "logged"),
-                                      (True, assent.outside, ""), ("all", assent.outside, ""),
-                                      ("all", contextlib.nullcontext, "logged")]:
-        participant.guard = type(participant.guard)(key=None, strict=is_strict)
+    for strict, second, refusal in [(False, contextlib.nullcontext, ""), (True, contextlib.nullcontext, ""),
+                                    ("all", assent.outside, ""), ("all", contextlib.nullcontext, "a second time")]:
+        participant.set_strict(strict)
         participant.begin()
-        with stacks.expect_report(report, "enters the guard a second time", caplog):
-            status = 500 if is_strict == "all" and report else 200
-            assert ([participant.call(plan) for _ in range(2)], participant.read_stored()) == ([status] * 2, 110)
+        participant.check(plan, refusal)
+        participant.check(plan, refusal and "CORRUPT")
+        assert participant.read_stored() == 110
 
 
 @pytest.mark.parametrize("kind", ["django-alias-psycopg", "flask-session-pymysql"])
@@ -366,23 +392,12 @@ def test_a_view_without_the_decorator(participant, is_strict, monkeypatch):
     route = django.urls.path("", lambda request: django.http.HttpResponse(status=serve(assent.django.read_request(request))))
     monkeypatch.setattr(django.conf.settings, "ROOT_URLCONF", (route,), raising=False)
     client = django.test.Client() if participant.handle == "alias" else app.test_client()
-    for way, stored in ("inside", 100), ("after", 100 if is_strict else 125):
+    for way, stored in ("inside", 100), ("after", 125):
         participant.begin()
         seen = []
         assert (send("action"), participant.read_stored(), seen) == (409, stored, [stored] * (way == "after"))
         way = "success"
         assert (send("compensate"), participant.read_stored()) == (200, 100)
-
-
-@pytest.mark.parametrize("kind", ["django-alias-psycopg", "flask-session-pymysql", "fastapi-session-psycopg"])
-def test_a_thread_that_starts_after_the_block_sees_its_rows(participant):
-    async def plan(participant, handle, open_block):
-        response = await respond_inside(200)(participant, handle, open_block)
-        with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            participant.seen = pool.submit(participant.read_stored).result()
-        return response
-
-    assert (participant.call(plan), participant.seen) == (200, 110)
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -414,13 +429,11 @@ def test_a_repeated_call_that_writes_nothing_runs_its_hooks(participant):
     assert (participant.call(plan), participant.call(plan), participant.hooks) == (200, 200, [100, 100])
 
 
-@pytest.mark.parametrize("kind", [kind for kind in KINDS if "driver" not in kind and "owned" not in kind])
-def test_ongoing_commits_only_work_that_has_begun(participant, caplog):
-    for _ in range(2):
-        assert participant.call(respond_inside(425, amount=0)) == 425
-    for report in "logged", "":
-        with stacks.expect_report(report, "a repetition skips the rest", caplog):
-            assert (participant.call(respond_inside(425)), participant.read_stored()) == (425, 110)
+@pytest.mark.parametrize("kind", [kind for kind in KINDS if "driver" not in kind])
+def test_ongoing_commits_only_work_that_has_begun(participant):
+    for amount, stored in (0, 100), (0, 100), (10, 110), (10, 110):
+        participant.check(respond_inside(425, amount=amount), "", status=425)
+        assert participant.read_stored() == (100 if participant.handle == "owned" else stored)
 
 
 @pytest.mark.parametrize("kind", [kind for kind in KINDS if "alias" in kind])
@@ -538,25 +551,18 @@ def test_the_response_of_fastapi_decides_without_incoming(assent_client, sqlite,
             assert (response.status_code, sqlite.run("select balance from account")) == (status, [(balance,)])
 
 
-@pytest.mark.parametrize("framework, report", [("flask", "by `return` with the status 409"), ("fastapi", "with an error")])
-def test_a_refusal_after_a_commit_is_logged_without_importing_an_adapter(framework, report):
+def test_a_refusal_after_a_commit_is_logged_without_importing_the_adapter_of_fastapi():
     program = f"""if True:
-        import asyncio, sqlite3, assent, httpx, {framework}
-        guard, headers = assent.Guard(key=None), {make_request("action", "x").headers}
+        import asyncio, sqlite3, assent, httpx, fastapi
+        guard, headers, app = assent.Guard(key=None), {make_request("action", "x").headers}, fastapi.FastAPI()
+        @app.post("/")
         def view():
             guard.create_table(connection := sqlite3.connect(":memory:"))
             with guard.enter(connection, assent.Request("POST", "/", headers)):
-                return refusal
-        if "{framework}" == "flask":
-            app, refusal = flask.Flask("app"), ("", 409)
-            app.post("/")(view)
-            app.test_client().post("/", headers=headers)
-        else:
-            app, refusal = fastapi.FastAPI(), fastapi.Response(status_code=409)
-            app.post("/")(view)
-            asyncio.run(httpx.AsyncClient(transport=httpx.ASGITransport(app)).post("http://app/", headers=headers))"""
+                return fastapi.Response(status_code=409)
+        asyncio.run(httpx.AsyncClient(transport=httpx.ASGITransport(app)).post("http://app/", headers=headers))"""
     ended = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
-    assert ended.returncode == 0 and report in ended.stderr, ended.stderr
+    assert ended.returncode == 0 and "and then responded with an error" in ended.stderr, ended.stderr
 
 
 def test_a_refusal_that_leaves_an_ordinary_view_names_the_decorator(caplog):

@@ -65,8 +65,9 @@ async def _note_template(solve: Callable[..., Any], **options: Any) -> Any:
 async def _run_with_handler(run: Callable[..., Any], *, dependant: Any, **options: Any) -> Any:
     """A handler without `Incoming` also decides its commit."""
     if get_handler_scope() is not None and current_handler.get() is None:
-        handler = Handler(functools.partial(_describe_response, None, _template.get()), is_declared=False)
         endpoint, dependant = dependant.call, copy.copy(dependant)
+        describe = functools.partial(_describe_response, None, _template.get())
+        handler = Handler(describe, is_declared=False, view=endpoint)
         dependant.call = functools.wraps(endpoint)(lambda **values: handler.call(lambda: endpoint(**values)))
     return await run(dependant=dependant, **options)
 

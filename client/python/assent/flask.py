@@ -43,8 +43,10 @@ def _describe_response(result: Any) -> tuple[int, object]:
 def _dispatch_with_handler(original: Callable[..., Any], app: flask.Flask, *args: Any) -> Any:
     """A view without `participant` also decides its commit."""
     dispatch = functools.partial(original, app, *args)
-    is_call = "HTTP_ASSENT_OP" in flask.request.environ
-    return Handler(_describe_response, is_declared=False).call(dispatch) if is_call else dispatch()
+    if "HTTP_ASSENT_OP" not in flask.request.environ:
+        return dispatch()
+    view = app.view_functions.get(flask.request.endpoint or "")
+    return Handler(_describe_response, is_declared=False, view=view).call(dispatch)
 
 
 def _check_response(finalize: Callable[..., Any], app: flask.Flask, *args: Any, **options: Any) -> Any:

@@ -69,13 +69,14 @@ class HeldBlock(NamedTuple):
     is_blocking: bool
     end: Callable[[Result | None], Coroutine[Any, Any, None]]  # None: commit before the response is known
     can_end: Callable[[], bool]
-    has_write: bool = False
+    may_have_reader: bool = False  # it has written, and its handler takes it for committed
 
 
 class Handler:
     """One call of a handler."""
 
-    def __init__(self, describe: Describe, *, is_declared: bool = True) -> None:
+    def __init__(self, describe: Describe, *, is_declared: bool = True, view: Any = None) -> None:
+        self.view = view  # its function, if that is known
         self.is_declared = is_declared  # False: an ordinary view, whose code expects the commit at the block's end
         self.result: Result | None = None  # once the handler has ended
         self.has_returned = False
@@ -87,12 +88,14 @@ class Handler:
         self._held: list[HeldBlock] = []
         self._early_commits: list[concurrent.futures.Future[None]] = []
         self._reports: list[Callable[[], None]] = []
-        self.code: CodeType | None = None  # of its function, if that is known
         self.final: FinalResponse | None = None
 
     def has_error_status(self) -> bool:
         """A handler of FastAPI can set the status before it returns."""
         return classify_response(*self._describe(None)) != "SUCCESS"
+
+    def is_view(self, code: CodeType | None) -> bool:
+        return code is not None and code is getattr(inspect.unwrap(self.view), "__code__", None)
 
     def can_hold(self) -> bool:
         """A block must end where it has run: a connection may belong to its thread."""
@@ -133,7 +136,7 @@ class Handler:
     def commit_for_reader(self) -> None:
         """Another thread or process is about to begin work that may need what the held blocks have written."""
         for block in list(self._held) if self._caller == identify_caller() else ():
-            if block.is_blocking and block in self._held and block.can_end() and block.has_write:
+            if block.is_blocking and block in self._held and block.can_end() and block.may_have_reader:
                 run(self.commit_early(block.source))
 
     @contextlib.contextmanager
@@ -216,14 +219,13 @@ current_handler: contextvars.ContextVar[Handler | None] = contextvars.ContextVar
 
 def wrap_view(view: Callable[..., Any], get_handler: Callable[[], Handler | None]) -> Callable[..., Any]:
     """Return a function of the same kind, which ends the guarded blocks of `view` according to its response."""
-    code = getattr(inspect.unwrap(view), "__code__", None)
 
     @functools.wraps(view)
     def call(*args: Any, **options: Any) -> Any:
         if (handler := get_handler()) is None:
             return view(*args, **options)
         request = next((one for one in (*args, *options.values()) if type(one) is Request), None)
-        handler.code, handler.final = code, None if request is None else request._response
+        handler.view, handler.final = call, None if request is None else request._response
         return handler.call(functools.partial(view, *args, **options))
 
     @functools.wraps(view)

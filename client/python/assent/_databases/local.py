@@ -78,7 +78,9 @@ def follow_statement(statement: Statement) -> None:
             follow_savepoints(statement.connection, statement.name_connection(), commands)
         elif markers is not None and not markers.sees_statements:
             markers.follow(commands)
-    elif statement.is_write and local is None and (of_call := get_handler_scope()) and of_call.loaded:
+    elif statement.is_write and local is not None:  # as when a query in `outside()` flushes the block's changes
+        local.writes += 1
+    elif statement.is_write and (of_call := get_handler_scope()) and of_call.loaded:
         of_call.loaded.clear()  # or the handler's own change would fail every repetition
     report_event("statement", statement)
 
@@ -117,7 +119,7 @@ class Local:
         self.inspection: Any = None  # the state of the diagnostics
         self.has_hidden_write = False  # a query may have written, through a routine or a WITH clause
         self.is_autocommit = False  # the sessions of a joined request need no commit(), so they get no savepoint
-        self._driver_writes = 0  # without a framework: the statements that have changed rows
+        self.writes = 0  # the statements that have changed rows without an effect: a driver's, or in `outside()`
         self._earlier_changes: int | None = None  # the driver's own count before them
         self._earlier_writes: int | None = None  # the server's count before the first hidden write
         self.loss = ""  # why it has ended, which the application may have caught
@@ -221,7 +223,7 @@ class Local:
     async def flush(self) -> None:
         """Write the framework's pending changes, or fail if it has given up the transaction."""
 
-    def watch_writes(self) -> None:
+    def watch_writes(self, asks_server: bool = False) -> None:
         """For `has_written()`.  The server is asked only if a statement may hide a write."""
         database = self.database
 
@@ -229,18 +231,18 @@ class Local:
             report_event("statement", Statement(self.owner, database.connection, str, sql, None, rows, is_write))
 
         def note_miss(sql: str) -> None:
-            self._driver_writes -= 1
+            self.writes -= 1
             report(sql, 0, False)
 
         def count(sql: str) -> None:
             found = WRITE.match(read_start(sql))
             if is_write := found is not None and not found[1].startswith("assent_"):
-                self._driver_writes += 1
+                self.writes += 1
                 database.on_empty_result = functools.partial(note_miss, sql)
             report(sql, -1, is_write)
 
         async def precede(sql: str, is_executed: bool = False) -> None:
-            if self._earlier_writes is None and may_hide_write(sql):
+            if asks_server and self._earlier_writes is None and may_hide_write(sql):
                 self._earlier_writes = await count_server_writes(database)
             if is_executed and not self.has_framework:
                 count(sql)
@@ -254,7 +256,7 @@ class Local:
 
     async def has_written(self) -> bool:
         """Since `watch_writes()`, beyond the writes that a framework has reported.  Call it before the guard's own."""
-        if self._driver_writes > 0 or self._earlier_changes not in (None, self.database.count_changes()):
+        if self.writes > 0 or self._earlier_changes not in (None, self.database.count_changes()):
             return True
         return (
             self._earlier_writes is not None and (await count_server_writes(self.database) or 0) > self._earlier_writes

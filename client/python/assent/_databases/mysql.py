@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from .._base.blocking import resolve, run
+from .._base.inspection import inspect_work
 from .._base.integrations import list_classes
 from .._base.methods import replace_method
 from .._errors import Error, add_note
@@ -135,9 +136,9 @@ class MySql(Database):
 
     async def _close(self) -> None:
         """PyMySQL and mysqlclient refuse a second `close()`, as by the application's `with` after a commit."""
-        connection, close = self.connection, type(self.connection).close
+        connection, close = self.connection, self.connection.close
         if not self.is_async and self.can_replace_methods():
-            vars(connection)["close"] = lambda: close(connection) if connection.open else None
+            vars(connection)["close"] = lambda: close() if connection.open else None
         await super()._close()
 
     async def _set_autocommit(self, on: bool) -> bool:
@@ -183,6 +184,7 @@ class MySql(Database):
                 add_note(error, REFUSED_IN_BRANCH)
             self._note_result(0)
             await self.note_error(error)
+            await inspect_work(self)
             raise
         self._note_result(self.connection.affected_rows() or self._count_matches())
         if self.deadline is not None and getattr(getattr(self.connection, "_result", None), "unbuffered_active", False):

@@ -12,6 +12,7 @@ from typing import Any
 from .._base.inspection import LEVELS, Event, Strict
 from .._base.integrations import has_sqlalchemy, install_integrations
 from .._base.scope import Block
+from .._databases.mysql import MySql
 from .._participants.guarded_block import GuardedBlock
 from .._services.joined import JoinedRequest
 from .._steps.steps import Execution, Work
@@ -31,6 +32,7 @@ INSPECTIONS: dict[type, Callable[[Any], Awaitable[None]]] = {
     GuardedBlock: guarded_calls.inspect_block,
     JoinedRequest: joined.inspect_request,
     Work: steps.inspect_work,
+    MySql: traces.check_failed_insert,
 }
 
 

@@ -74,10 +74,6 @@ SAME_WORK = (
 )
 UNDONE_OPERATIONS = {"compensate": "action", "cancel": "try"}
 
-FIRST_BLOCKS = (
-    "first_blocks"  # of a request's FinalResponse: by guard table and database, the handlers of those that ran
-)
-
 
 def read_op(call: Call) -> object:
     """Only the application's copy of a call has a connection."""
@@ -112,8 +108,8 @@ def compare_effects(inspection: Inspection, action: str, done: int, undone: int)
 
 
 def list_first_blocks(block: GuardedBlock) -> tuple[dict[object, object], object]:
-    """Return those of its request, and its own key among them."""
-    first_blocks = {} if block.request is None else vars(block.request._response).setdefault(FIRST_BLOCKS, {})
+    """Return the handlers of the blocks that have run for its request, and its own key among them."""
+    first_blocks = {} if block.request is None else vars(block.request._response).setdefault("first_blocks", {})
     return first_blocks, (block.table, block.local.source or type(block.local.database))
 
 
@@ -138,12 +134,12 @@ async def begin_block(block: GuardedBlock) -> None:
         return
     trace = Trace(local, inspection)
     trace.is_undoing = block.call.op in UNDONE_OPERATIONS
-    if block.handler is None:
-        local.watch_writes()
     if local.markers is not None and block.scope.tables is not None:
         await TableChecks(block.scope.tables, inspection).watch(trace)
-    trace.watch_updates()
-    if local.has_framework and local.overwrites is None and inspection.is_pedantic:
+    if not inspection.is_pedantic:
+        return
+    trace.watch_updates()  # only if the call is repeated
+    if local.has_framework and local.overwrites is None:
         local.overwrites = Overwrites(await list_views(local))
         local.overwrites.loaded_earlier = getattr(block.scope.outer, "loaded", None) or {}
     block.scope.server_checks[trace] = functools.partial(check_rows, block, trace)
@@ -236,9 +232,12 @@ async def compare_with_action(block: GuardedBlock, request: Request, inspection:
 async def inspect_block(block: GuardedBlock) -> None:
     first_blocks, key = list_first_blocks(block)
     first_blocks[key] = block.handler
-    if (inspection := get_inspection(block.scope)) is None or not block.is_delivered:
+    local, request, inspection = block.local, block.request, get_inspection(block.scope)
+    is_plain_sender = block.is_sender and not local.has_hidden_write
+    if inspection and is_plain_sender and explain_no_write(block.scope, local.owner) in ("undone", "failed"):
+        inspection.refuse(NO_WRITE)
+    if inspection is None or not block.is_delivered:
         return
-    local, request = block.local, block.request
     trace: Trace = local.inspection
     trace.check_caught_errors()
     trace.check_overwrites(LOST_IN_BLOCK)

@@ -7,12 +7,14 @@ import sys
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, cast
 
+from .._base.handler import Handler
 from .._base.inspection import LEVELS
-from .._base.methods import replace_if_imported
+from .._base.methods import replace_if_imported, replace_once
 from .._base.scope import REMEDY, HandlerScope, Scope, current, enter_scope, is_incidental, warn_once
 from .._databases.local import Statement
+from .inspection import find_inspection
 
-PATHS_MAX = 10_000
+ROUTES_MAX = 10_000
 AROUND_BLOCK = (
     "a handler, or its middleware, dependency or background task, writes to {} before or after its guarded block, so "
     f"that write survives a refusal, and repeated and empty calls make it too: write in the block, {REMEDY}"
@@ -21,28 +23,34 @@ AROUND_REQUEST = (
     "a write to {} before or after a joined request, as in an outer middleware or request_finished, is not part of "
     f"its transaction: make it within JoinMiddleware, {REMEDY}"
 )
+RETURNED_ERROR = "FastAPI sends a returned exception, or a pair with a status, as a success: raise an HTTPException"
 
-# Those whose guard has the setting.  Only its first block shows which guard a handler uses.
-refusing_paths = collections.OrderedDict[object, None]()
+# The paths and views whose guard has the setting.  Only its first block shows which guard a handler uses.
+refusing_routes = collections.OrderedDict[object, None]()
 
 
 class WatchedCall(HandlerScope):
-    """A call with a write before its block always fails.  That write is prevented once the path is known."""
+    """A call with a write before its block always fails.  That write is prevented once its path or view is known."""
 
-    def __init__(self, path: object) -> None:
+    def __init__(self, route: object) -> None:
         super().__init__(current.get())
-        self.is_strict, self._path = path in refusing_paths, path
+        self.is_strict, self._routes = route in refusing_routes, [route]
         self.early_write = ""
+
+    def add_route(self, route: object) -> None:
+        self.is_strict |= route in refusing_routes
+        self._routes.append(route)
 
     def note_block(self, refuses_all: bool) -> None:
         self.is_strict = refuses_all
-        refusing_paths.pop(self._path, None)
-        if refuses_all:
-            refusing_paths[self._path] = None
-            if len(refusing_paths) > PATHS_MAX:
-                refusing_paths.popitem(last=False)
-            if self.early_write:
-                self.check_write(self.early_write)
+        for route in self._routes:
+            refusing_routes.pop(route, None)
+            if refuses_all:
+                refusing_routes[route] = None
+        while len(refusing_routes) > ROUTES_MAX:
+            refusing_routes.popitem(last=False)
+        if self.early_write:
+            self.check_write(self.early_write)
 
     def is_watching(self) -> bool:
         return self.is_open and self.is_strict
@@ -72,15 +80,34 @@ def note_handler_write(statement: Statement, scope: Scope) -> None:
 
 
 @contextlib.contextmanager
-def watch_request(path: object, is_call: bool, is_joined: bool) -> Iterator[None]:
+def watch_request(route: object, is_call: bool, is_joined: bool) -> Iterator[None]:
     """`is_joined`: by a middleware that has the setting."""
     outer = current.get()
     is_watched = isinstance(outer, WatchedCall | Surroundings) and outer.is_open
     if is_watched or not (is_call or is_joined) or (outer is not None and (outer.block or outer.is_deliberate)):
         yield
         return
-    with contextlib.closing(Surroundings() if is_joined else WatchedCall(path)) as scope, enter_scope(scope):
+    with contextlib.closing(Surroundings() if is_joined else WatchedCall(route)) as scope, enter_scope(scope):
         yield
+
+
+@contextlib.contextmanager
+def watch_view(run_here: Callable[..., Any], handler: Handler, is_async: bool) -> Iterator[None]:
+    """A path may contain an id, and a test may call the view without its framework."""
+    if handler.is_declared and isinstance(scope := current.get(), WatchedCall):
+        scope.add_route(handler.view)
+    with watch_request(handler.view, handler.is_declared, is_joined=False), run_here(handler, is_async):
+        yield
+
+
+async def check_result(serialize: Callable[..., Any], **options: Any) -> Any:
+    """Flask would take a status from an exception or a pair."""
+    result: Any = options.get("response_content")
+    is_pair = type(result) is tuple and len(result) == 2 and isinstance(result[0], dict | str)
+    status = getattr(result, "status_code", 500) if isinstance(result, Exception) else result[1] if is_pair else 0
+    if (inspection := find_inspection()) and inspection.block.is_joined and status in range(400, 600):
+        inspection.doubt(RETURNED_ERROR)
+    return await serialize(**options)
 
 
 def watch_environment(environ: Mapping[str, Any], is_joined: bool = False) -> contextlib.AbstractContextManager[None]:
@@ -145,6 +172,9 @@ def watch_starlette() -> None:
 
 def watch_frameworks() -> None:
     """Those whose adapters the application has imported."""
+    replace_once(Handler, "_run_here", watch_view)
+    if "assent.fastapi" in sys.modules:
+        replace_if_imported("fastapi", "routing", "serialize_response", check_result)
     if "assent.django" in sys.modules:  # its signal request_started precedes get_response(), which tests call directly
         replace_if_imported("django.core.handlers.wsgi", "WSGIHandler", "__call__", serve_wsgi)
         replace_if_imported("django.core.handlers.asgi", "ASGIHandler", "handle", serve_asgi)

@@ -6,14 +6,13 @@ import sys
 from collections.abc import Callable
 from typing import Any, cast
 
-from .._base.blocking import run
 from .._base.scope import Scope, is_incidental
-from .._databases.foreign import read_error_code
+from .._databases.database import Database
 from .._databases.local import Local, Statement, enlisted
 from .._databases.savepoints import Effect, find_scope, parse_savepoints, record_effect
 from .._databases.sql_text import ROUTINE_CALL, may_hide_write, read_start
 from .catalog import is_above_read_committed
-from .inspection import Inspection, report_doubt
+from .inspection import Inspection, find_inspection, report_doubt
 from .missed_rows import Failures, MissedRows
 from .replaced_values import ReplacedValues
 from .sql_patterns import SETS_ISOLATION
@@ -67,14 +66,11 @@ def is_timeless(statement: Statement) -> bool:
     return bool(context.is_crud) and all(getattr(column, "primary_key", False) for group in groups for column in group)
 
 
-def is_inserting_in_bulk(local: Local) -> bool:
-    """SQLAlchemy reports the error of an asynchronous driver in a greenlet, which can await it."""
-    error = sys.exception()
-    with contextlib.suppress(Exception):
-        if error is not None and (read_error_code(error),) in DUPLICATE_ERRORS:
-            wait = sys.modules["sqlalchemy"].util.await_only if local.database.is_async else run
-            return bool(wait(local.database.execute(MAY_INSERT_IN_BULK)))
-    return False
+async def check_failed_insert(database: Database) -> None:
+    """The driver is about to raise the error of a statement."""
+    is_duplicate = getattr(sys.exception(), "args", ())[:1] in DUPLICATE_ERRORS
+    if is_duplicate and find_inspection() and await database.execute(MAY_INSERT_IN_BULK):
+        report_doubt(FAILED_IN_BULK)
 
 
 class Trace:
@@ -101,10 +97,10 @@ class Trace:
         scope, sql = find_scope(), statement.sql
         if self.local.overwrites is not None and self.local.overwrites.is_reading:
             return
-        if self.has_drawn_position and "assent_" not in sql:  # any other statement may draw another value
-            self.has_drawn_position = False
-            if "lastval(" in sql.lower():
-                report_doubt(LASTVAL)
+        if self.has_drawn_position and "lastval(" in sql.lower():  # any other statement may draw another value
+            report_doubt(LASTVAL)
+        is_message = sql.startswith("insert") and "assent_outbox" in sql
+        self.has_drawn_position = is_message and self.local.database.HAS_SETTINGS
         if not self.local.database.HAS_SETTINGS and SETS_ISOLATION.match(read_start(sql, 64)):
             report_doubt(LATE_ISOLATION)
         if not self.local.has_framework:
@@ -127,8 +123,6 @@ class Trace:
             self.missed.note_result(statement.sql, statement.is_write)
 
     def _note_failure(self, statement: Statement, scope: Scope | None) -> None:
-        if is_inserting_in_bulk(self.local):
-            report_doubt(FAILED_IN_BULK)
         if scope is not None:
             effect = next(one for one in reversed(scope.effects[-1]) if one.kind == "failed statement")
             self.failures.note_failure(statement, effect)

@@ -158,11 +158,11 @@ class GuardedBlock:
         table: str,
         call: Call,
         *,
-        flags_outside_writes: bool = True,
+        is_sender: bool = False,
         before_commit: Callable[[], Awaitable[object]] | None = None,
     ) -> None:
         self._before_commit = before_commit
-        self._flags_outside_writes = flags_outside_writes
+        self.is_sender = is_sender  # of a message, which promises nothing about other databases
         self.local = local
         self.table = table
         self.call = call
@@ -217,8 +217,8 @@ class GuardedBlock:
                 is_try = self.call.op == "try"  # which its cancel undoes
                 if not is_try and scope.tx is not None and scope.tx._mode != "TCC":
                     self._record_commit = check_inner_block("the connection of a guard or message")
-                if handler is not None:
-                    local.watch_writes()
+                if handler is not None or (self.is_delivered and not local.has_framework):  # to see its deadlocks
+                    local.watch_writes(asks_server=handler is not None)
             elif verdict not in REFUSALS:
                 earlier_writes = await local.count_writes()
                 await local.database.begin_discarding()
@@ -335,7 +335,7 @@ class GuardedBlock:
         self._scope.has_failed = True
         if self.local.database.has_kept_writes:
             self._scope.tolerate_write(KEPT)
-        if outside_write := self._flags_outside_writes and self._scope.outside_write:
+        if outside_write := not self.is_sender and self._scope.outside_write:
             log.error("branch %r of %r has failed, but %s", self.call.branch, self.call.xid, outside_write)
         if self._may_have_escaped or (outside_write and (self._scope.has_routed_write or self._scope.is_strict)):
             with shield():
@@ -374,16 +374,17 @@ class GuardedBlock:
         ):
             await self._end(self._stack, handler, handler.result)  # the block was that of a dependency
             return
-        returning = find_returning_code()
-        self._is_complete = self._has_written and returning is None and not handler.has_error_status()
+        returning, seems_done = find_returning_code(), self._has_written and not handler.has_error_status()
+        self._is_complete = seems_done and returning is None
         may_wait = returning is not None or handler.is_declared or self._is_strict
         if may_wait and (self.is_doubtful or not self._is_complete) and local.source is not None and handler.can_hold():
             self._is_held = True
             await local.hold()
             self._hold.enter_context(announce_hold(local.source, handler))
             end = functools.partial(self._end, self._stack.pop_all(), handler)
-            handler.hold(HeldBlock(local.source, is_blocking.get(), end, local.can_end_hold, self._has_written))
-            if self._has_written and returning not in (None, handler.code):
+            may_have_reader = seems_done and is_blocking.get() and not handler.is_view(returning)
+            handler.hold(HeldBlock(local.source, is_blocking.get(), end, local.can_end_hold, may_have_reader))
+            if may_have_reader:
                 watch_readers()
         else:
             await self._stack.aclose()
@@ -466,8 +467,8 @@ class GuardedBlock:
 def run_guarded(
     local: Local, table: str, call: Call, on_commit: Callable[[], Awaitable[object]] | None = None
 ) -> contextlib.AbstractAsyncContextManager[str]:
-    """For the sender of a message, which promises nothing about other databases."""
-    return GuardedBlock(local, table, call, flags_outside_writes=False).run(on_commit, is_strict=False, handler=None)
+    """For the sender of a message."""
+    return GuardedBlock(local, table, call, is_sender=True).run(on_commit, is_strict=False, handler=None)
 
 
 async def record_contradiction(connection: object, table: str, call: Call) -> None:
