@@ -208,33 +208,6 @@ def test_only_the_hook_of_a_joined_alias_waits_for_the_outcome(assent_client, re
     assert ran == [1]
 
 
-@contextlib.contextmanager
-def defer_trigger(server, account, writes):
-    server.run(f"""
-        create table total (n int);
-        create function add_up() returns trigger language plpgsql as
-            $$begin {"insert into total values (1);" * writes} return null; end$$;
-        create constraint trigger add_up after update on account initially deferred for each row
-            when (new.id = '{account}') execute function add_up()""")
-    try:
-        yield
-    finally:
-        server.run("drop function add_up cascade; drop table total")
-
-
-@for_services("django-asgi")
-@pytest.mark.parametrize("writes, reads, strict, is_refused", [
-    (True, True, "pedantic", True), (True, False, "pedantic", False), (False, True, "pedantic", False),
-    (True, True, True, False)])
-def test_a_joined_query_that_precedes_a_deferred_write(caller, service, settings, caplog, writes, reads, strict, is_refused):
-    django.db.connections.settings["joined"]["ATOMIC_REQUESTS"], settings.strict = False, strict
-    service.then = lambda alias: reads and DjangoAccount.objects.using(alias).filter(id="").first()
-    with defer_trigger(service.server, caller.account, writes):
-        with expect_refusal(is_refused, "deferred trigger of account", caplog), caller.debit():
-            caller.credit()
-    assert caller.read_balances() == ((100, 100) if is_refused else (75, 125))
-
-
 @for_services("fastapi-pymysql")
 @pytest.mark.parametrize("amount, report", [(25, "logged"), (0, "")])
 def test_a_savepoint_around_a_get_that_writes_is_logged(caller, service, caplog, amount, report):

@@ -1,9 +1,7 @@
 """What strict="all" refuses commits silently without it, and can be declared intended."""
 import contextlib
-import functools
 import secrets
 import threading
-import types
 
 import django.db
 import fastapi
@@ -65,19 +63,6 @@ def test_the_rules_of_a_joined_request(caller, service, settings, no_atomic_requ
     def declare():
         return assent.outside() if is_declared else contextlib.nullcontext()
 
-    def rebind_variable():
-        with transaction.atomic("joined"):
-            write()
-            amount = 1
-            transaction.on_commit(lambda: amount, "joined")
-        amount = 2
-
-    def change_object(account):
-        with transaction.atomic("joined"):
-            write()
-            transaction.on_commit(functools.partial(id, account), "joined")
-        account.balance = 2
-
     def write_cache():
         write()
         with declare():
@@ -108,10 +93,7 @@ def test_the_rules_of_a_joined_request(caller, service, settings, no_atomic_requ
     if service.engine:  # Django's server has one thread
         rules += [("is not listed", False, call_unlisted), ("takes the driver's connection", False, take_driver)]
     else:
-        rules += [("hook uses has changed", True, rebind_variable),
-                  ("hook uses has changed", True, lambda: change_object(DjangoAccount(balance=1))),
-                  ("hook uses has changed", True, lambda: change_object(types.SimpleNamespace(balance=1))),
-                  ("writes to the cache", False, write_cache)]
+        rules += [("writes to the cache", False, write_cache)]
     for message, needs_policy, handler in rules:
         for settings.strict, is_declared, report in MODES:
             settings.policy = "allow" if is_declared and needs_policy else "warn"
@@ -122,10 +104,6 @@ def test_the_rules_of_a_joined_request(caller, service, settings, no_atomic_requ
     settings.policy, service.then = "warn", lambda _: run_beside(service, False, add_key()) or write()  # as an audit log
     with caller.client.transaction(wait=90):
         caller.http.post("/hook")
-    if not service.engine:
-        service.then = lambda _: change_object(DjangoAccount(balance=2))  # which has that value already
-        with caller.client.transaction(wait=90):
-            caller.http.post("/hook")
 
 
 @for_services("fastapi-psycopg", "django-wsgi")

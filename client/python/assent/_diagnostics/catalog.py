@@ -40,12 +40,6 @@ KEYS = """
     select table_schema, constraint_name, lower(column_name) as assent_name from information_schema.key_column_usage
     where table_schema {{}} and lower(table_name) = '{}' and position_in_unique_constraint is null
 """
-DEFERRED_WRITES = """
-    select relname::text, pg_stat_get_xact_tuples_inserted(c.oid) + pg_stat_get_xact_tuples_updated(c.oid)
-        + pg_stat_get_xact_tuples_deleted(c.oid) > 0
-    from pg_catalog.pg_trigger join pg_catalog.pg_class c on c.oid = tgrelid join pg_catalog.pg_proc p on p.oid = tgfoid
-    where tginitdeferred and not tgisinternal and left(tgname, 6) <> 'assent' and prosrc ~* ?
-"""
 KEEPS_SNAPSHOT = "select 1 as assent_found where pg_catalog.current_setting('transaction_isolation') not like ?"
 # The counts may include the session's transactions of the last second.
 CHANGED_TABLES = """
@@ -113,15 +107,6 @@ async def list_unique_keys(local: Local, table: str) -> list[set[str]]:
     for schema, constraint, column in await read_catalog(local, KEYS.format(table), ""):
         keys[schema, constraint].add(column)
     return list(keys.values())
-
-
-async def list_deferred_writers(database: Database) -> list[str]:
-    """The changed tables that have a deferred trigger which writes."""
-    with contextlib.suppress(Exception):  # the transaction has failed, which its commit reports
-        if database.HAS_SETTINGS:
-            rows = await database.fetch(DEFERRED_WRITES, r"\m(insert\s+into|update\s+\S+\s+set|delete\s+from)\M")
-            return sorted({table for table, is_written in rows if is_written})
-    return []
 
 
 async def has_no_changes(database: Database) -> bool:

@@ -1,19 +1,15 @@
 """Inspects what Django does beside its statements.  This module adds hooks when it is imported."""
 
 import contextlib
-import datetime
-import decimal
 import functools
 import itertools
 import sys
 import traceback
-import types
 from collections.abc import Callable
 from typing import Any
 
 from django.conf import settings
-from django.db import connections, transaction
-from django.db.backends.base.base import BaseDatabaseWrapper
+from django.db import connections
 from django.db.models import Model
 from django.db.models.signals import post_save
 from django.forms import BaseForm
@@ -22,18 +18,9 @@ from django.utils.module_loading import import_string
 from .._base.methods import replace_method, replace_once
 from .._base.scope import REMEDY
 from .._databases.savepoints import has_changes
-from .._integrations.django.hooks import blocks
 from .inspection import Inspection, find_inspection
 from .traces import Trace, find_trace
-from .unseen_writes import get_checks
 
-PLAIN_TYPES = {type(None), bool, int, float, str, bytes, decimal.Decimal, datetime.date, datetime.datetime}
-VALUE_DEPTH = 4
-MEMBERS_MAX = 20
-CHANGED = (
-    "a value that an on_commit() hook uses has changed since its atomic() ended, and in a joined request the hook runs "
-    "only after the caller's commit: bind a copy with functools.partial()"
-)
 CACHE_WRITES = {"add", "set", "set_many", "incr", "decr"}
 # What these store does not stand for the request's work.
 CACHE_USERS = "django.contrib.sessions.", "django.middleware.cache", "rest_framework.throttling"
@@ -41,67 +28,6 @@ KEPT = (
     "a joined request or step that changes data also writes to the cache, which keeps that value after a rollback, so "
     f"a repetition may take the work for done: use the database or, in a joined request, on_commit(), {REMEDY}"
 )
-
-
-def read_values(value: Any, depth: int = VALUE_DEPTH) -> object:
-    """A copy of what a hook can reach, for comparison by `has_changed()`.  It runs no code of the application."""
-    kind = type(value)
-    if kind in PLAIN_TYPES or depth == 0:
-        return value if kind in PLAIN_TYPES else None
-    if kind in (list, tuple, set, dict):
-        members = value.values() if kind is dict else value
-        parts: dict[Any, Any] = dict(enumerate([len(value), *itertools.islice(members, MEMBERS_MAX)]))
-    elif issubclass(kind, types.FunctionType):
-        parts = {"defaults": value.__defaults__}
-        for name, cell in zip(value.__code__.co_freevars, value.__closure__ or (), strict=True):
-            with contextlib.suppress(ValueError):  # the variable has no value
-                parts[name] = cell.cell_contents
-    elif kind is functools.partial:
-        parts = {"function": value.func, **value.keywords} | {str(index): one for index, one in enumerate(value.args)}
-    elif issubclass(kind, types.MethodType):
-        parts = {"self": value.__self__}
-    else:  # the objects below a request, a view or a client change all the time
-        parts, is_record = {"": id(value)}, issubclass(kind, Model) or hasattr(kind, "__dataclass_fields__")
-        with contextlib.suppress(AttributeError):
-            for name, one in list(object.__getattribute__(value, "__dict__").items()):
-                if not name.startswith("_") and (is_record or type(one) in PLAIN_TYPES):
-                    parts[name] = one
-    return value, {name: read_values(one, depth - 1) for name, one in parts.items()}  # the first keeps its id in use
-
-
-def has_changed(before: object, now: object) -> bool:
-    """What is new, such as a deferred field that has been loaded, does not count."""
-    if isinstance(before, tuple) and isinstance(now, tuple):
-        return any(name not in now[1] or has_changed(one, now[1][name]) for name, one in before[1].items())
-    return before is not now and before != now
-
-
-def note_hooks(wrapper: Any) -> None:
-    """Without the joined request, the new ones would run now."""
-    usage, inspection = blocks.get(wrapper), find_inspection()
-    checks = None if inspection is None else get_checks(inspection.block.tables)
-    if usage is None or checks is None or not usage.is_between_transactions(wrapper):
-        return
-
-    def compare_values(hook: object, values: object) -> None:
-        if has_changed(values, read_values(hook)):
-            checks.report(CHANGED, may_refuse=False)
-
-    for _, hook, _ in wrapper.run_on_commit:
-        if id(hook) not in checks.inspection.final_checks:
-            checks.inspection.final_checks[id(hook)] = functools.partial(compare_values, hook, read_values(hook))
-
-
-def add_hook(original: Callable[..., None], wrapper: Any, /, *args: Any, **options: Any) -> None:
-    original(wrapper, *args, **options)
-    note_hooks(wrapper)
-
-
-def exit_atomic(original: Callable[..., None], atomic: Any, *exception: object) -> None:
-    try:
-        original(atomic, *exception)
-    finally:
-        note_hooks(transaction.get_connection(atomic.using))
 
 
 def add_form_error(add_error: Callable[..., None], /, *args: Any, **options: Any) -> None:
@@ -164,8 +90,6 @@ def note_deletion(delete: Any, instance: Any, /, *args: Any, **options: Any) -> 
     return delete(instance, *args, **options)
 
 
-replace_method(BaseDatabaseWrapper, "on_commit", add_hook)
-replace_method(transaction.Atomic, "__exit__", exit_atomic)
 replace_method(BaseForm, "add_error", add_form_error)
 replace_method(Model, "delete", note_deletion)
 post_save.connect(note_save)

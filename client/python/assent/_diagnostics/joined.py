@@ -11,7 +11,6 @@ from .._databases.savepoints import has_work
 from .._services.joined import JoinedRequest
 from .._services.propagation import SAFE_METHODS
 from .._transactions.transaction import BaseTransaction
-from .catalog import list_deferred_writers
 from .inspection import Inspection, find_inspection, get_inspection
 from .traces import Trace, has_snapshot, is_django
 from .transactions import open_checks, watch_branch
@@ -41,10 +40,6 @@ SEVERAL = (
     "one session around the handler, or use declared steps"
 )
 SNAPSHOT = ".  At REPEATABLE READ a later one may read old rows: use READ COMMITTED"
-DEFERRED = (
-    "a deferred trigger of {} writes only at the real commit, which in a joined request follows the handler, so its "
-    "later queries miss that write: make the trigger immediate"
-)
 SEPARATE = (
     "a joined request takes the driver's connection of a Connection that has no transaction in the request, so its "
     f"work does not share the outcome: take it within engine.begin() or a session, {REMEDY}"
@@ -99,13 +94,6 @@ async def inspect_request(joined: JoinedRequest) -> None:
         if shares_snapshot or (trace.transactions if local.has_hooks() else trace.writing_transactions) > 1:
             message = SEVERAL.format(name, resource) + SNAPSHOT * shares_snapshot
             checks.report(message, may_refuse=shares_snapshot and not local.is_autocommit)
-        if (
-            inspection.is_pedantic
-            and trace.transactions > trace.writing_transactions > 0
-            and tx._tables.policy != "allow"
-        ):
-            for table in await list_deferred_writers(local.database):
-                inspection.doubt(DEFERRED.format(table))
     if joined.status == 303 and not joined.route:  # a middleware may have logged its refusal
         inspection.doubt(NO_HANDLER)
     if joined.request.method not in SAFE_METHODS and not (tx._scope.exception or tx._scope.failure):
