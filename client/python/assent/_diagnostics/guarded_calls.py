@@ -155,9 +155,11 @@ def doubt_success(block: GuardedBlock, inspection: Inspection, report: Callable[
     inspection.final_checks[report] = check_response
 
 
-async def has_only_read(trace: Trace) -> bool:
-    """Of a driver's connection."""
+async def has_done_nothing(trace: Trace) -> bool:
+    """Whether a framework has run no statement, or a driver's connection has only read."""
     database = trace.local.database
+    if trace.local.has_framework:
+        return not trace.has_statements
     if database.count_changes() is not None:
         return not await trace.local.has_written()
     return trace.reads_only and (not database.needs_marker_now() or await has_no_changes(database))
@@ -168,8 +170,8 @@ async def find_missed_rows(block: GuardedBlock, trace: Trace) -> str:
     if has_work(scope) or trace.driver_writes:
         if not inspection.has_declared_work and any(one.kind == "write" and one.is_undone for one in scope.effects[-1]):
             return PARTLY_UNDONE
-        if trace.missed:
-            return MISSED.format(trace.missed.list_tables()[0])
+        if tables := trace.missed.list_tables():
+            return MISSED.format(tables[0])
         return FAILED_LAST if not inspection.has_declared_work and trace.failures.is_last(scope) else ""
     if inspection.has_declared_work or local.before_commit:
         return ""
@@ -178,14 +180,10 @@ async def find_missed_rows(block: GuardedBlock, trace: Trace) -> str:
             return IDLE_CALLBACK.format(op)
         if op == "confirm" or inspection.has_sent_request:  # which may have no work
             return ""
-        return (
-            NO_UNDO.format(op)
-            if (not trace.has_statements if local.has_framework else await has_only_read(trace))
-            else ""
-        )
+        return NO_UNDO.format(op) if await has_done_nothing(trace) else ""
     if local.has_framework:  # `check_no_write()` reports the others
         return "" if local.parent or trace.has_hidden_write else EMPTY_DELIVERY
-    is_empty = trace.has_driver_miss or await has_only_read(trace)
+    is_empty = trace.has_driver_miss or await has_done_nothing(trace)
     return (NO_CHANGE if local.parent else EMPTY_DELIVERY) if is_empty else ""
 
 

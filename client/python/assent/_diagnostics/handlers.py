@@ -146,19 +146,13 @@ async def serve_asgi(original: Callable[..., Any], app: Any, scope: Any, receive
     async def send_watched(message: Any) -> None:
         """After the response, a refusal would lose the write, and the call would still count as done."""
         await send(message)
-        if (
-            isinstance(watched, WatchedCall)
-            and message["type"] == "http.response.body"
-            and not message.get("more_body")
-        ):
+        is_last = message["type"] == "http.response.body" and not message.get("more_body")
+        if is_last and isinstance(watched, WatchedCall):
             watched.is_strict = False
 
     names = {name for name, _ in scope["headers"]} if scope["type"] == "http" else set()
-    options = (
-        one.kwargs
-        for one in getattr(app, "user_middleware", ())
-        if getattr(one.cls, "__name__", "") == "JoinMiddleware"
-    )
+    layers = getattr(app, "user_middleware", ())
+    options = (one.kwargs for one in layers if getattr(one.cls, "__name__", "") == "JoinMiddleware")
     is_joined = b"assent-transaction" in names and any(one.get("strict") in LEVELS for one in options)
     with watch_request(scope.get("path"), b"assent-op" in names and b"assent-transaction" not in names, is_joined):
         watched = current.get()

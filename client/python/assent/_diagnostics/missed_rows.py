@@ -26,9 +26,6 @@ class MissedRows:
         # By table, and whether they have failed.  Each tells whether the application has handled it.
         self._misses: dict[tuple[str, bool], list[Callable[[], bool]]] = {}
 
-    def __bool__(self) -> bool:
-        return bool(self._misses and self.list_tables())
-
     def note_result(
         self, sql: str, has_written: bool | None, watch: Callable[[], Callable[[], bool]] | None = None
     ) -> None:
