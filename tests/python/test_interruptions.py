@@ -114,6 +114,10 @@ def test_an_interruption_leaves_no_transaction_behind(request, assent_node, asse
                 await resolve(tx.join(stack.server, layer.handle))
                 await layer.add(account, 25)
 
+    def roll_back(xid):
+        with contextlib.suppress(assent.Error):  # as its timeout would
+            assent_client.request("POST", "transaction/rollback", {"xid": xid})
+
     async def test(layer):
         options = {"namespace": assent_client._transport.namespace, "timeout": 90}
         async with enter((assent.AsyncClient if is_async else assent.Client)(assent_node.url, **options)) as client:
@@ -129,19 +133,18 @@ def test_an_interruption_leaves_no_transaction_behind(request, assent_node, asse
                 if mode == "guard":  # the coordinator repeats the call
                     await credit(layer, client, account)
                 else:
-                    with contextlib.suppress(assent.Error):  # as its timeout would
-                        assent_client.request("POST", "transaction/rollback", {"xid": account})
+                    roll_back(account)
         raise AssertionError("the block has no last point")
 
     def read_expected_balance(account):
         if mode == "guard":
             return 25
+        if account != accounts[-1]:  # its begin may have arrived after the first rollback
+            roll_back(account)
         try:
             state = assent_client.state(account, wait=120)
         except assent.Error as error:
             assert error.code == "TXN_NOT_FOUND"
-            return 0
-        if state.status == "ACTIVE":  # its begin has arrived after the rollback
             return 0
         assert not state.outcome
         return {"COMMITTED": 25, "ROLLED_BACK": 0}[state.status]
