@@ -15,6 +15,7 @@ target_link_libraries(assent_seal PUBLIC assent_codec PRIVATE PkgConfig::NETTLE)
 add_library(assent_databases STATIC
     databases/at_upgrade.c
     databases/at_waits.c
+    databases/attached.c
     databases/barrier.c
     databases/call.c
     databases/call_admit.c

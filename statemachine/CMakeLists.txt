@@ -49,10 +49,12 @@ add_library(assent_statemachine STATIC
     freeze/rows.c
     identities/identity.c
     identities/identity_query.c
+    move/check.c
     move/export.c
     move/gate.c
     move/import.c
     move/page.c
+    move/restored.c
     move/steps.c
     resources/binding.c
     resources/resource.c
@@ -67,6 +69,7 @@ add_library(assent_statemachine STATIC
     store/record.c
     store/rocks.c
     store/rocks_files.c
+    store/row.c
     store/store.c
     store/store_cursor.c
     store/store_dump.c

@@ -18,5 +18,17 @@ bool sm_owns_prepared(struct sm *sm, const struct prepared_branch *id);
 bool sm_is_archived_elsewhere(struct sm *sm, const struct prepared_branch *id);
 /* Has the namespace left transactions here that need an operator? */
 bool sm_has_left_doubts(struct sm *sm, struct assent_bytes ns);
+/* Before a command is proposed: INVALID if it imports a page that the replicas could not read. */
+int sm_check_import(struct assent_bytes command, const char **why);
+
+/* ---- after a restore ---- */
+
+#define SM_HELD_MESSAGE "the namespace is closed after a restore, until 'assentctl namespace confirm'"
+
+/* Are the namespaces closed that no operator has confirmed? */
+bool sm_has_namespace_hold(const struct sm *sm);
+bool sm_is_namespace_held(struct sm *sm, struct assent_bytes ns);
+/* Is it held, or has it left?  sm_pauses_revision() changes with that. */
+bool sm_withholds_messages(struct sm *sm, struct assent_bytes ns);
 
 #endif /* STATEMACHINE_MOVE_H */

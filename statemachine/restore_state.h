@@ -9,6 +9,7 @@
 #ifndef STATEMACHINE_RESTORE_STATE_H
 #define STATEMACHINE_RESTORE_STATE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "assent/types.h"
@@ -18,6 +19,8 @@
 /* A bit of the incarnation: after a restore or recovery, the counters refuse requests until they are
  * advanced. */
 #define SM_HOLD_COUNTERS (UINT64_C(1) << 29)
+/* Another one: after a restore, the namespaces are closed until they are confirmed (shared/move_state.h). */
+#define SM_HOLD_NAMESPACES (UINT64_C(1) << 28)
 
 struct sm;
 
@@ -32,5 +35,9 @@ enum sm_counters {
 enum sm_counters sm_load_counter_status(struct sm *sm);
 /* Borrowed until the next apply; empty below LEVEL_RESTORE_STATE. */
 struct assent_bytes sm_load_members(struct sm *sm);
+/* For a prepared branch whose id does not tell.  If its database knows no ages (`age_ms` is NULL), it may
+ * for one retention after a restored cluster has got this revision of the resource.  The resources that
+ * the backup has are searched before presumeAbort can be set. */
+bool sm_may_predate_restore(struct sm *sm, uint64_t revision, const uint64_t *age_ms, int64_t wall_us);
 
 #endif /* STATEMACHINE_RESTORE_STATE_H */

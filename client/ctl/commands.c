@@ -201,6 +201,13 @@ static const struct row rows[] = {
      "resume the calls of a business type", .command = COMMAND_BUSINESS_RESUME, .acts = true},
     {"namespace", "show", "GET", BASE "/namespace/move", "", "show in which cluster --namespace is",
      .query = QUERY_MOVE},
+    {"namespace", "confirm", "POST", BASE "/namespace/confirm", "", "open --namespace after a restore",
+     .fields = "all",
+     .more =
+         "It ends the hold of 'assentd restore --hold-namespaces'. First repeat the moves and the changes "
+         "to topics that the backup lacks. all=true opens every namespace, also those that the backup "
+         "does not have.",
+     .command = COMMAND_NAMESPACE_CONFIRM, .acts = true},
     {"quota", "list", "GET", BASE "/quotas", "", "list the usage and quotas of all namespaces",
      .fields = "limited " PAGE, .query = QUERY_QUOTAS, .show = quota_show},
     {"quota", "show", "GET", BASE "/quota", "", "show the usage and quotas of --namespace",

@@ -161,9 +161,12 @@ static const struct help others[] = {
      "  --follow           let the libraries switch by themselves, until --no-follow\n"
      "  --announce URLS    the target's endpoints for clients, if not those of --to\n"
      "  --without LIST     resources, identities and URL prefixes that it does not use\n"
+     "  --same LIST        resources that are the same under other settings\n"
      "  --wait SECONDS     how long open transactions may take (default 10)\n"
      "  --abandon          keep it in the source; possible until the target opens\n"
-     "  --force            with --abandon, if the target is lost for good\n\n"
+     "  --force            repeat a move that a restored cluster has forgotten;\n"
+     "                     with --abandon, the target is lost for good\n"
+     "  --discard          with --force, give up the work accepted since the restore\n\n"
      "--to-token-file, --to-ca-file, --to-cert-file, --to-key-file and --to-cluster-identity apply to the "
      "target. By default it gets the source's certificates, and ASSENT_TOKEN.",
      "shop --to b.example:8080 --sequences invoices", .audited = true},

@@ -1,4 +1,4 @@
-/* `txn list --all-namespaces`. */
+/* What concerns all namespaces: `txn list --all-namespaces`, and those that are held. */
 #include "client/ctl/namespaces.h"
 
 #include <stdio.h>
@@ -84,4 +84,26 @@ enum exit_code namespaces_list_transactions(const struct ctl *ctl, const char *p
     json_decref(list);
     json_decref(namespaces);
     return code;
+}
+
+json_t *namespaces_list_held(const struct ctl *ctl, const json_t *view)
+{
+    if (!json_is_true(json_object_get(view, "namespacesHeld")))
+        return NULL;
+    json_t *namespaces = json_array(), *held = json_array();
+    if (json_integer_value(json_object_get(view, "leaderId")) != 0)
+        (void)find_namespaces(ctl, namespaces);
+    for (size_t i = 0; i < json_array_size(namespaces); i++)
+        if (json_is_true(json_object_get(json_array_get(namespaces, i), "held")))
+            (void)json_array_append(held, json_object_get(json_array_get(namespaces, i), "namespace"));
+    json_decref(namespaces);
+    return held;
+}
+
+void namespaces_show_held(const json_t *held)
+{
+    for (size_t i = 0; i < json_array_size(held); i++)
+        show_line("%-14snamespace '%s'", "closed", json_string_value(json_array_get(held, i)));
+    if (held != NULL)
+        show_line("%-14s%s", "closed", "every namespace that the backup lacks");
 }

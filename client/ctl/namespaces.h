@@ -8,5 +8,9 @@
 bool namespaces_take_option(int *argc, char **argv);
 /* GET the first page of the transactions at `path` in each namespace, and show them as one table. */
 enum exit_code namespaces_list_transactions(const struct ctl *ctl, const char *path, const char *columns);
+/* Gives the names of the namespaces in use that are closed after a restore; NULL: the cluster holds none,
+ * according to its `view`. */
+json_t *namespaces_list_held(const struct ctl *ctl, const json_t *view);
+void namespaces_show_held(const json_t *held);
 
 #endif /* CTL_NAMESPACES_H */

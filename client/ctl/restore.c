@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/ctl/namespaces.h"
 #include "common/value.h"
 
 #define BASE          "/api/v1"
@@ -84,6 +85,7 @@ struct verification {
     const char *cluster_id; /* the leader's */
     json_t *asked;          /* the ids of the nodes that have responded */
     json_t *problems;       /* sentences */
+    json_t *held;           /* as from namespaces_list_held() */
     uint32_t restored;      /* nodes that hold the backup */
 };
 
@@ -182,9 +184,10 @@ static void show_verification(const struct verification *v, const json_t *view, 
     const json_t *row;
     json_array_foreach(json_object_get(counts, "counts"), i, row) transactions += get_number(row, "count");
     if (v->ctl->json) {
-        json_t *result = json_pack("{sb ss sI sI sb sO}", "verified", json_array_size(v->problems) == 0,
-                                   "digest", v->digest, "transactions", transactions, "inDoubt", in_doubt,
-                                   "staleCounters", stale, "problems", v->problems);
+        json_t *result =
+            json_pack("{sb ss sI sI sb sO sO*}", "verified", json_array_size(v->problems) == 0, "digest",
+                      v->digest, "transactions", transactions, "inDoubt", in_doubt, "staleCounters", stale,
+                      "problems", v->problems, "heldNamespaces", v->held);
         show_json(result);
         json_decref(result);
         return;
@@ -195,6 +198,9 @@ static void show_verification(const struct verification *v, const json_t *view, 
     show_line("The cluster holds the backup with digest %s.", v->digest);
     show_line("%-14s%zu up, %zu of them checked", "members", members, json_object_size(v->asked));
     show_line("%-14s%lld, of which %lld in doubt", "transactions", transactions, in_doubt);
+    namespaces_show_held(v->held);
+    if (v->held != NULL)
+        show_line("%-14s%s", "to do", "repeat later moves, then run 'assentctl namespace confirm all=true'");
     if (stale)
         show_line("%-14s%s", "to do", "run 'assentctl clock advance'");
     if (in_doubt > 0)
@@ -218,9 +224,11 @@ enum exit_code restore_verify(const struct ctl *ctl, int argc, char **argv)
     } else {
         v.asked = json_object();
         v.problems = json_array();
+        v.held = namespaces_list_held(ctl, view.data);
         check_nodes(&v, view.data);
         show_verification(&v, view.data, counts.data);
         code = json_array_size(v.problems) == 0 ? EXIT_DONE : EXIT_REFUSED;
+        json_decref(v.held);
         json_decref(v.asked);
         json_decref(v.problems);
     }

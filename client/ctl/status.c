@@ -8,6 +8,7 @@
 
 #include "client/ctl/cluster.h"
 #include "client/ctl/ctl.h"
+#include "client/ctl/namespaces.h"
 
 #define PATH             "/api/v1/cluster"
 #define ASK_MS           2000 /* for one node */
@@ -196,6 +197,9 @@ static enum exit_code show(const struct ctl *ctl, bool head, const char *columns
     complete(&a);
     if (head && leading)
         add_capacity(ctl, &a);
+    json_t *held = head ? namespaces_list_held(ctl, a.data) : NULL;
+    if (held != NULL)
+        (void)json_object_set_new(a.data, "heldNamespaces", held);
     if (ctl->json) {
         show_json(a.data);
     } else {
@@ -211,6 +215,7 @@ static enum exit_code show(const struct ctl *ctl, bool head, const char *columns
         show_value(json_object_get(a.data, "nodes"), columns);
         if (json_object_get(a.data, "capacity") != NULL)
             show_capacity(json_object_get(a.data, "capacity"));
+        namespaces_show_held(held);
     }
     size_t i;
     json_t *warning;

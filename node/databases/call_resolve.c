@@ -23,6 +23,7 @@
 #include <string.h>
 
 #include "assent/guard.h"
+#include "common/codec/bytes.h"
 #include "common/mariadb_detach.h"
 
 /* Where no guard row can be written, that is tried again after so long. */
@@ -73,29 +74,32 @@ static void end_unfinished(struct databases_request *r, const char *why)
 
 /* ---- MariaDB's OK for a branch without a guard row ---- */
 
-static void on_privilege_probed(struct databases_request *r, const struct conn_answer *a)
+#define UNVERIFIABLE "the commit cannot be verified: the branch has no guard row, and "
+
+static void on_sessions_counted(struct databases_request *r, const struct conn_answer *a)
 {
-    if (a->class == CONN_DONE && strcmp(rows_text(a->rows, 0, 0), "1") == 0)
+    const bool done = a->class == CONN_DONE;
+    if (done && strcmp(rows_text(a->rows, 0, 0), "1") != 0)
+        end_unverified(r, UNVERIFIABLE "MySQL needs xa_detach_on_prepare = ON for that");
+    else if (done && r->call.attached.is_known && strcmp(rows_text(a->rows, 0, 1), "1") == 0)
         task_end(r, SM_OUTCOME_SUCCESS);
-    else if (a->class == CONN_DONE) /* MySQL loses commits even after quiet polls */
-        end_unverified(r, "the commit cannot be verified: the branch has no guard row, and MySQL needs "
-                          "xa_detach_on_prepare = ON for that");
+    else if (!r->call.guarded && r->call.attached.readings == 0)
+        end_unverified(r, UNVERIFIABLE "the account of the resource needs the PROCESS privilege to see "
+                                       "whether the branch's session had ended");
     else
-        end_unverified(r,
-                       "the commit cannot be verified: the branch has no guard row, and the account of the "
-                       "resource needs the PROCESS privilege to see whether the branch's session had ended");
+        end_unverified(r, UNVERIFIABLE "its session may have been closing");
 }
 
-/* It counts only if no session can have been closing. */
+/* It counts only if the branch's session cannot have been closing (attached.h). */
 static void verify_acknowledgement(struct databases_request *r)
 {
-    if (r->call.detaches)
+    char sql[ATTACHED_SQL_BYTES];
+    if (r->call.detaches) {
         task_end(r, SM_OUTCOME_SUCCESS);
-    else if (r->call.quiet_polls >= MARIADB_DETACH_QUIET_POLLS)
-        task_sql(r, DIALECT_SEES_SESSIONS, on_privilege_probed);
-    else
-        end_unverified(r, "the commit cannot be verified: the branch has no guard row, and its session may "
-                          "have been closing");
+        return;
+    }
+    attached_write_query(&r->call.attached, sql);
+    task_run(r, &(struct conn_statement){.sql = bytes_of(sql), .rows_max = 1}, 1, on_sessions_counted);
 }
 
 /* ---- the guard row ---- */
@@ -244,6 +248,7 @@ static void on_listed(struct databases_request *r, const struct conn_answer *a)
         call_resolve(r, NULL); /* under the name that its driver gave it */
     } else if (r->call.pauses++ == 0) {
         r->call.polls = r->call.quiet_polls = 0;
+        r->call.attached = (struct attached){.is_known = false};
         await_detach(r);
     } else {
         task_say(r, "the branch is prepared, but its connection has to end before another one may finish it");
@@ -322,6 +327,19 @@ static void send_decision(struct databases_request *r)
     task_script(r, r->slot->holds ? on_finished_there : on_finished);
 }
 
+static void on_engine_status_read(struct databases_request *r, const struct conn_answer *a)
+{
+    struct attached *attached = &r->call.attached;
+    if (a->class == CONN_DONE)
+        attached_add_reading(attached, rows_text(a->rows, 0, 2));
+    if (a->class == CONN_LOST)
+        task_fail(r, a);
+    else if (a->class == CONN_DONE && attached->n > 0 && attached->readings < ATTACHED_READINGS_MAX)
+        await_detach(r);
+    else
+        send_decision(r);
+}
+
 /* Where the process list cannot be read, the guard row has to tell. */
 static void on_polled(struct databases_request *r, const struct conn_answer *a)
 {
@@ -334,6 +352,8 @@ static void on_polled(struct databases_request *r, const struct conn_answer *a)
         task_fail(r, a);
     else if (read && !c->detaches && c->quiet_polls < wanted && ++c->polls < MARIADB_DETACH_POLLS_MAX)
         await_detach(r);
+    else if (wants_commit(r) && !c->guarded && !c->detaches)
+        task_sql(r, DIALECT_ENGINE_STATUS, on_engine_status_read);
     else
         send_decision(r);
 }

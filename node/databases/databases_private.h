@@ -35,6 +35,7 @@
 
 #include "node/databases/at_upgrade.h"
 #include "node/databases/at_waits.h"
+#include "node/databases/attached.h"
 #include "node/databases/conn.h"
 #include "node/databases/databases.h"
 #include "node/databases/dial.h"
@@ -152,6 +153,7 @@ struct task_call {
     task_step opened;            /* gets the answer if one of these ended the list */
     uint32_t closing;            /* the position of the first one that follows them */
     bool may_commit;             /* MariaDB: one of the branch's statements could end a transaction */
+    struct attached attached;
     struct typing typing;
     task_step typed; /* gets the answer to the whole list */
     struct prepared_name name;

@@ -110,8 +110,7 @@ static const char *const texts[DIALECT_TEXT_NR][2] = {
                         "else true end",
                         ""},
     [DIALECT_CLOSING] = {"", MARIADB_DETACH_PAUSE "; " MARIADB_DETACH_POLL},
-    [DIALECT_SEES_SESSIONS] =
-        {"", "select version() like '%MariaDB%', count(*) from information_schema.innodb_cmp"},
+    [DIALECT_ENGINE_STATUS] = {"", "show engine innodb status"},
     [DIALECT_GUARD_BAR] = {POSTGRESQL_BEGIN "; " POSTGRESQL_PUT(4, "") "; commit",
                            MARIADB_SET MARIADB_PUT(4)},
     [DIALECT_GUARD_READ] = {GUARD_READ, MARIADB_SET GUARD_READ " lock in share mode"},

@@ -42,7 +42,7 @@ enum dialect_text {
     /* PostgreSQL: the status of the recorded transaction.  No row: the number may be of another one. */
     DIALECT_STATUS,
     DIALECT_CLOSING,       /* MariaDB: one pause and poll of common/mariadb_detach.h */
-    DIALECT_SEES_SESSIONS, /* MariaDB: fails without the PROCESS privilege; one row: 0 on MySQL */
+    DIALECT_ENGINE_STATUS, /* MariaDB: fails without the PROCESS privilege; one row, see attached.h */
     DIALECT_GUARD_BAR,     /* a tombstone, unless there is a row; committed; one row: state, token, calls */
     DIALECT_GUARD_READ,    /* at most one row: state, token, calls.  MariaDB: CONN_AGAIN while it is locked */
     DIALECT_NOTE,          /* a guard row of the coordinator: from here on the branch commits; committed */

@@ -1,8 +1,8 @@
 /* Keeps a restored cluster from repeating a message behind the later ones of its key.
  *
  * The backup may hold the open message of an outbox table's row.  That row is deleted only after its message
- * has ended, and before the later rows of its key.  So if the row is gone, the lost cluster has delivered the
- * message.  If it is there, the later rows are too, and will follow it. */
+ * has ended, and before the later rows of its key.  So if the row is gone, the lost cluster has delivered or
+ * stopped the message.  If it is there, the later rows are too, and will follow it. */
 #include <stdio.h>
 #include <string.h>
 
@@ -40,6 +40,8 @@ static void on_row_read(void *data, const struct databases_answer *answer)
         perform_call(c);
     } else {
         c->result_kind = c->keeps_result ? SM_RESULT_EMPTY : c->result_kind;
+        if (sm_level(c->ex->config.sm) >= LEVEL_FORGOTTEN)
+            call_set_certainty(c, SM_UNVERIFIED, "its row is gone from the outbox table");
         call_answered(c, SM_OUTCOME_SUCCESS, "");
     }
 }

@@ -8,6 +8,7 @@
 
 #include "common/codec/bytes.h"
 #include "node/executor/executor_private.h"
+#include "statemachine/move.h"
 
 struct pause {
     bool is_prefix, whole_host;
@@ -56,15 +57,20 @@ void pauses_refresh(struct executor *ex)
     s->paused_us = INT64_MAX;
 }
 
-bool pauses_find(const struct schedule *s, const struct place *place, const struct sm_work *work,
+bool pauses_find(const struct executor *ex, const struct place *place, const struct sm_work *work,
                  struct assent_bytes *found)
 {
+    const struct schedule *s = &ex->schedule;
+    struct assent_bytes ns;
+    (void)sm_work_xid(work, &ns);
+    if (bytes_equal(work->mode, bytes_of("MESSAGE")) && sm_withholds_messages(ex->config.sm, ns)) {
+        *found = bytes_of("its closed namespace");
+        return true;
+    }
     for (uint32_t i = 0; i < s->pauses_n; i++) {
         const struct pause *p = &s->pauses[i];
         const struct assent_bytes target = {p->target, p->size};
         const struct assent_bytes url = {(const uint8_t *)place->text, place->size};
-        struct assent_bytes ns;
-        (void)sm_work_xid(work, &ns);
         if (p->is_prefix ? place_has_prefix(url, target, p->whole_host)
                          : bytes_equal(work->business_type, target) &&
                                bytes_equal(ns, (struct assent_bytes){p->ns, p->ns_size})) {
@@ -79,7 +85,7 @@ bool pauses_hold(struct executor *ex, const struct place *place, const struct sm
 {
     struct schedule *s = &ex->schedule;
     struct assent_bytes target;
-    if (!pauses_find(s, place, work, &target))
+    if (!pauses_find(ex, place, work, &target))
         return false;
     s->paused_us = MIN(s->paused_us, work->due_us);
     return true;

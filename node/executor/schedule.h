@@ -226,7 +226,7 @@ void call_limit_release(struct call_limit *limit);
 /* Load the pauses from the state if they have changed. */
 void pauses_refresh(struct executor *ex);
 /* Does a pause apply to this loaded work?  Then `found` is its prefix or business type. */
-bool pauses_find(const struct schedule *s, const struct place *place, const struct sm_work *work,
+bool pauses_find(const struct executor *ex, const struct place *place, const struct sm_work *work,
                  struct assent_bytes *found);
 /* Must this loaded work wait?  It is found again after the next change of the pauses. */
 bool pauses_hold(struct executor *ex, const struct place *place, const struct sm_work *work);

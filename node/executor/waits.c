@@ -44,7 +44,7 @@ static void explain_call(struct executor *ex, struct sm_wait *wait, struct place
         const bool connects = started->database != NULL && databases_lacks_connection(started->database);
         wait->reason = connects ? SM_WAIT_CONNECTION : SM_WAIT_RESPONSE;
         wait->until_us = 0;
-    } else if (pauses_find(&ex->schedule, place, work, &wait->target)) {
+    } else if (pauses_find(ex, place, work, &wait->target)) {
         wait->reason = SM_WAIT_PAUSE;
         wait->until_us = 0;
     } else if (host_find_open_breaker(ex, work, name)) {

@@ -189,6 +189,11 @@ static int start_special(struct leader_call *call, const struct codec_node *args
         !((call->special == SPECIAL_EVIDENCE || call->special == SPECIAL_WAITS) &&
           sm_has_left_doubts(call->node->sm, get_namespace(type, args))))
         status = sm_check_namespace(call->node->sm, get_namespace(type, args), &call->why);
+    if (status == ASSENT_OK && (type->flags & LEADER_CALL_SCOPED) != 0 && type->needs.role == ROLE_CLIENT &&
+        call->node->ready && sm_is_namespace_held(call->node->sm, get_namespace(type, args))) {
+        status = ASSENT_NAMESPACE_CLOSED;
+        call->why = SM_HELD_MESSAGE;
+    }
     if (status == ASSENT_OK)
         status = type->start(call, args);
     if (status == ASSENT_NOT_FOUND && call->why == NULL && call_find_field(type, "resource") != NO_FIELD)

@@ -85,6 +85,9 @@ static void help(FILE *out)
           "--backup-members takes the voters that the backup records, instead of --cluster.\n\n"
           "With --hold-counters, sequences and clocks refuse requests until 'assentctl\n"
           "clock advance' has run. Otherwise they may repeat numbers until then.\n\n"
+          "With --hold-namespaces, a namespace refuses its clients and delivers no message\n"
+          "until 'assentctl namespace confirm'. Otherwise one that has moved since the\n"
+          "backup is served by the wrong cluster, or empty, until its move is repeated.\n\n"
           "With --isolated the cluster is a practice copy for good: it contacts no\n"
           "participant, database, archive, registry or receiver of alerts, and refuses\n"
           "Seata's clients.\n",
@@ -248,7 +251,8 @@ static int export_checkpoint(const char *checkpoint, const char *scratch, char i
 
 struct restore_options {
     const char *file;
-    bool isolated, backup_members, hold_counters;
+    bool isolated, backup_members;
+    uint64_t holds; /* SM_HOLD_COUNTERS and SM_HOLD_NAMESPACES */
 };
 
 static int choose_members(const struct restore_options *o, struct config *c, const struct sm_summary *backup,
@@ -317,7 +321,7 @@ static int restore(const struct restore_options *o, struct config *c, char *err,
                                 .servers = c->servers,
                                 .file = o->file,
                                 .isolated = o->isolated,
-                                .flags = o->hold_counters ? SM_HOLD_COUNTERS : 0};
+                                .flags = o->holds};
     if (!directory_empty(c->data, o->file)) {
         snprintf(err, err_size, "%.300s is not an empty directory: a restored node starts with nothing else",
                  c->data);
@@ -336,7 +340,7 @@ static int restore(const struct restore_options *o, struct config *c, char *err,
            (unsigned long long)c->id, o->isolated ? "isolated " : "", c->servers_n,
            (unsigned long long)r.snapshot.index, (unsigned long long)r.snapshot.term,
            (unsigned long long)r.snapshot.digest);
-    restore_print_report(&summary, c, o->hold_counters);
+    restore_print_report(&summary, c, o->holds);
     printf("\nRestore the other members from the same file, then start all of them.\n"
            "Finish with 'assentctl restore verify %016llx'.\n",
            (unsigned long long)r.snapshot.digest);
@@ -360,7 +364,9 @@ static enum config_answer load_options(struct restore_options *o, struct config 
         else if (strcmp(argv[i], "--backup-members") == 0)
             o->backup_members = true;
         else if (strcmp(argv[i], "--hold-counters") == 0)
-            o->hold_counters = true;
+            o->holds |= SM_HOLD_COUNTERS;
+        else if (strcmp(argv[i], "--hold-namespaces") == 0)
+            o->holds |= SM_HOLD_NAMESPACES;
         else
             arguments[n++] = argv[i];
     }

@@ -11,6 +11,7 @@
 #include "node/config/config.h"
 #include "node/replica/restore_files.h"
 #include "node/seal/seal.h"
+#include "statemachine/restore_state.h"
 #include "statemachine/summary.h"
 
 #define INDENT 14
@@ -103,7 +104,7 @@ static void print_keys(const struct sm_summary *backup, const char *key_file)
     seal_close(seal);
 }
 
-void restore_print_report(const struct sm_summary *backup, const struct config *config, bool held)
+void restore_print_report(const struct sm_summary *backup, const struct config *config, uint64_t holds)
 {
     print_item("backup of", "%s; everything later is lost", backup->time);
     print_item("transactions", "%" PRIu64, backup->transactions);
@@ -117,13 +118,20 @@ void restore_print_report(const struct sm_summary *backup, const struct config *
     print_names("sequences", &backup->sequences);
     print_item("clocks", "%" PRIu64 " Lamport, %" PRIu64 " vector, %" PRIu64 " versioned objects",
                backup->lamport_clocks, backup->vector_clocks, backup->versioned_objects);
-    if (held)
+    if ((holds & SM_HOLD_COUNTERS) != 0)
         print_item("", "Sequences and clocks refuse requests until you run 'assentctl clock advance'.");
     else if (backup->sequences.n + backup->lamport_clocks + backup->vector_clocks > 0)
         print_item("",
                    "WARNING: sequences and clocks repeat the numbers issued after the backup until you run "
                    "'assentctl clock advance'. With --hold-counters they would refuse requests until then.");
-    print_item("namespaces",
-               "One that moved to another cluster after the backup is served here again. Before its clients "
-               "return, repeat 'assentctl namespace move' with --force.");
+    if ((holds & SM_HOLD_NAMESPACES) != 0)
+        print_item("namespaces",
+                   "All are closed until you run 'assentctl namespace confirm'. First repeat each "
+                   "move since the backup, with --force.");
+    else
+        print_item(
+            "namespaces",
+            "WARNING: one that has left since the backup is served here again, and one that has arrived "
+            "is served empty. Before its clients return, repeat 'assentctl namespace move' with --force. "
+            "With --hold-namespaces they would be closed meanwhile.");
 }

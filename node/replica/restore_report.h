@@ -2,13 +2,13 @@
 #ifndef NODE_RESTORE_REPORT_H
 #define NODE_RESTORE_REPORT_H
 
-#include <stdbool.h>
+#include <stdint.h>
 
 struct config;
 struct sm_summary;
 
 /* Print what the backup needs and what it brings back.  `config` has the new members and the key file.
- * `held`: the counters refuse requests until they are advanced. */
-void restore_print_report(const struct sm_summary *backup, const struct config *config, bool held);
+ * `holds`: the RESTORE_HOLD_* flags of the restore. */
+void restore_print_report(const struct sm_summary *backup, const struct config *config, uint64_t holds);
 
 #endif /* NODE_RESTORE_REPORT_H */

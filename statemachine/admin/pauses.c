@@ -8,6 +8,7 @@
 
 #include "common/codec/mask.h"
 #include "statemachine/admin/call_limits.h"
+#include "statemachine/shared/apply_admin.h"
 #include "statemachine/shared/audit.h"
 
 static_assert((int)PAUSE_TARGET == (int)CALL_LIMIT_PREFIX, "one function reads both prefixes");
@@ -33,9 +34,15 @@ static uint32_t load_pauses(struct store_txn *store, struct sm_pause *out)
     return n;
 }
 
-static void save_pauses(struct apply *a, const struct sm_pause *pauses, uint32_t n)
+void pauses_renew_revision(struct apply *a)
 {
     struct store_key revision = {.size = 0};
+    key_u64(&revision, a->token);
+    store_put(a->txn, STORE_META, bytes_of(revision_key), key_bytes(&revision));
+}
+
+static void save_pauses(struct apply *a, const struct sm_pause *pauses, uint32_t n)
+{
     size_t size = 1;
     for (const struct sm_pause *p = pauses; p < pauses + n; p++)
         size += 1 + 8 + row_bytes_size(p->target) + row_bytes_size(p->ns) + row_bytes_size(p->by) +
@@ -52,8 +59,7 @@ static void save_pauses(struct apply *a, const struct sm_pause *pauses, uint32_t
     }
     store_put(a->txn, STORE_META, bytes_of(pauses_key), row_written(&w));
     free(w.base);
-    key_u64(&revision, a->token);
-    store_put(a->txn, STORE_META, bytes_of(revision_key), key_bytes(&revision));
+    pauses_renew_revision(a);
 }
 
 uint64_t sm_pauses_revision(struct sm *sm)

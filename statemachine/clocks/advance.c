@@ -109,13 +109,13 @@ int advance_check_hold(struct apply *a)
 
 /* A power of ten, so that people can tell the numbers after the restore from those before.  The rest grows
  * with each second, so a later restore of the same backup also passes what an earlier one has issued. */
-static uint64_t choose_margin(const struct apply *a, struct period lost)
+uint64_t advance_choose_margin(const struct apply *a, uint64_t lost_us)
 {
     uint64_t margin = MARGIN_MIN;
-    while (margin < CLOCKS_MARGIN_MAX && margin / NUMBERS_PER_SECOND <= lost.length_us / 1000000)
+    while (margin < CLOCKS_MARGIN_MAX && margin / NUMBERS_PER_SECOND <= lost_us / 1000000)
         margin *= 10;
     if (a->level >= LEVEL_GROWING_MARGINS)
-        margin = MIN(margin + lost.length_us / 1000000 * NUMBERS_PER_SECOND, CLOCKS_MARGIN_MAX);
+        margin = MIN(margin + lost_us / 1000000 * NUMBERS_PER_SECOND, CLOCKS_MARGIN_MAX);
     return margin;
 }
 
@@ -173,7 +173,8 @@ int clocks_advance(struct apply *a)
                       "advance them anyway");
     if (after.size > 0 && (after.base[0] < '0' || after.base[0] >= '0' + KIND_NR))
         return refuse(a, ASSENT_INVALID, "after: what `next` of the page before says");
-    const uint64_t margin = arg_uint(a->command, CLOCKS_ADVANCE_MARGIN, choose_margin(a, lost));
+    const uint64_t margin =
+        arg_uint(a->command, CLOCKS_ADVANCE_MARGIN, advance_choose_margin(a, lost.length_us));
     unsigned kind = after.size > 0 ? (unsigned)(after.base[0] - '0') : 0;
     uint32_t advanced[KIND_NR] = {0};
     struct store_key name, next;

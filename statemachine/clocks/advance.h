@@ -9,5 +9,7 @@
 void advance_note_restore(struct apply *a, int64_t backup_us);
 /* CONFLICT if the command would hand out a number while the counters are held. */
 int advance_check_hold(struct apply *a);
+/* The default margin for a lost period of this length. */
+uint64_t advance_choose_margin(const struct apply *a, uint64_t lost_us);
 
 #endif /* STATEMACHINE_ADVANCE_H */

@@ -16,6 +16,7 @@
 #include "statemachine/admin/quota_check.h"
 #include "statemachine/clocks/advance.h"
 #include "statemachine/move/gate.h"
+#include "statemachine/move/restored.h"
 #include "statemachine/repeat.h"
 #include "statemachine/samples.h"
 #include "statemachine/shared/apply_admin.h"
@@ -98,6 +99,7 @@ static void load(struct sm *sm)
     sm->names = names_load(read);
     sm->marking = doubt_is_marking(read);
     sm->has_moves = move_has_any(read, UINT32_MAX);
+    sm->has_hold = move_has_hold(read);
     sm->has_quotas = quota_has_any(read);
     wall_load(&sm->wall, read);
     usage_load(&sm->usage, read);
@@ -236,8 +238,11 @@ static int execute(struct apply *a)
     codec_uint(a->out, ASSENT_OK);
     size_t data = codec_written(a->out).size;
     int code = check_holds(a);
+    const bool is_new_work = code == ASSENT_OK && move_is_work_after_restore(a);
     if (code == ASSENT_OK)
         code = quota_run_command(a, commands[a->command->type]);
+    if (code == ASSENT_OK && is_new_work)
+        move_record_work(a);
     nest_settle(a);
     if (code == ASSENT_OK) {
         if (codec_written(a->out).size == data)
@@ -349,6 +354,8 @@ static void apply_one(struct sm *sm, struct store_txn *txn, struct sm_command *c
     if (restores) {
         restores_record(&a, previous_us, sm->names.incarnation);
         advance_note_restore(&a, previous_us);
+        if (a.names.cluster != sm->names.cluster)
+            move_note_restore(&a);
     }
     if (command.type == COMMAND_FEATURE_LEVEL)
         sm->marking = doubt_is_marking(txn);

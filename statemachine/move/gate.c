@@ -137,18 +137,46 @@ static bool is_query_exempt(const struct apply *a)
     }
 }
 
+static bool uses_counter(const struct apply *a)
+{
+    return command_tables[a->command->type] != STORE_META;
+}
+
+/* Operators prepare a held namespace, and the search for the branches of the lost cluster goes on. */
+static bool is_from_client(const struct apply *a)
+{
+    const struct need needs = command_schema(a->command->type)->needs;
+    return uses_counter(a) || (needs.role == ROLE_CLIENT && needs.reach == REACH_NAMESPACE &&
+                               a->command->type != COMMAND_TXN_RESOLVE);
+}
+
+static int check_hold(struct apply *a)
+{
+    return move_is_held(a->txn, a->command->session.ns) ? refuse(a, ASSENT_NAMESPACE_CLOSED, SM_HELD_MESSAGE)
+                                                        : ASSENT_OK;
+}
+
 int move_check_command(struct apply *a)
 {
-    if (!a->sm->has_moves || is_command_exempt(a))
-        return ASSENT_OK;
-    return check_request(a, (enum store_table)command_tables[a->command->type], true);
+    int code = ASSENT_OK;
+    if (a->sm->has_moves && !is_command_exempt(a))
+        code = check_request(a, (enum store_table)command_tables[a->command->type], true);
+    return code == ASSENT_OK && a->sm->has_hold && is_from_client(a) ? check_hold(a) : code;
 }
 
 int move_check_query(struct apply *a)
 {
-    if (!a->sm->has_moves || is_query_exempt(a))
-        return ASSENT_OK;
-    return check_request(a, (enum store_table)query_tables[a->command->type], false);
+    int code = ASSENT_OK;
+    if (a->sm->has_moves && !is_query_exempt(a))
+        code = check_request(a, (enum store_table)query_tables[a->command->type], false);
+    return code == ASSENT_OK && a->sm->has_hold && a->command->type == QUERY_TXN_STATUS ? check_hold(a)
+                                                                                        : code;
+}
+
+bool move_is_work_after_restore(const struct apply *a)
+{
+    return a->names.incarnation > 1 && a->level >= LEVEL_FORGOTTEN &&
+           (uses_counter(a) || quota_begins_transaction(a));
 }
 
 int sm_check_namespace(struct sm *sm, struct assent_bytes ns, const char **why)

@@ -11,6 +11,8 @@ MOVE_QUERIES(DECLARE_QUERY_FUNCTION)
  * sequence or clock that is in another cluster than the namespace. */
 int move_check_command(struct apply *a);
 int move_check_query(struct apply *a);
+/* Would the command begin a transaction or use a counter, in a cluster that was restored or recovered? */
+bool move_is_work_after_restore(const struct apply *a);
 
 /* Are clients sent to the other cluster? */
 static inline bool move_is_announced(const struct move *m)

@@ -7,6 +7,7 @@
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/timer.h"
 #include "statemachine/shared/usage.h"
+#include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/txn_index.h"
 
@@ -26,10 +27,56 @@ static void remove_transaction(struct store_txn *store, struct assent_bytes xid)
     (void)move_remove_rows(store, STORE_BRANCHES, key_bytes(&prefix), &budget);
 }
 
+static bool has_all_steps(struct store_txn *store, struct assent_bytes xid, const struct txn *workflow)
+{
+    struct branch_plan plan;
+    struct branch_progress progress;
+    for (uint32_t i = 0; i < workflow->branches; i++) {
+        if (!branch_plan_load_head(store, xid, i, &plan) || !branch_progress_kept(store, xid, i) ||
+            memchr(plan.name.base, '/', plan.name.size) == NULL)
+            return false;
+        branch_progress_load(store, xid, i, workflow, &plan, &progress);
+        if (progress.status != BRANCH_RECORDED)
+            return false;
+    }
+    return true;
+}
+
+static bool has_all_edges(struct store_txn *store, struct assent_bytes xid, const struct txn *saga)
+{
+    struct store_key k;
+    struct assent_bytes row;
+    for (uint32_t i = 0; i < saga->branches; i++) {
+        branch_key(&k, xid, BRANCH_KEY_EDGES, i);
+        if (!store_get(store, STORE_BRANCHES, key_bytes(&k), &row))
+            return false;
+    }
+    return true;
+}
+
+/* Readers allow for missing plans, because a removal takes those first.  They rely on the other rows. */
+static bool has_whole_branches(struct store_txn *store, struct assent_bytes xid, const struct txn *t)
+{
+    if (t->mode == TXN_MODE_WORKFLOW)
+        return has_all_steps(store, xid, t);
+    return !t->saga.edges || has_all_edges(store, xid, t);
+}
+
+/* The head is the last row of a transaction, and an export removes a transaction before it repeats it. */
+static bool follows_head(struct store_txn *store, enum record_kind kind, struct assent_bytes key)
+{
+    struct assent_bytes xid;
+    return (kind == RECORD_TXN_ROW || kind == RECORD_BRANCH_ROW) && key_take_text(&key, &xid) &&
+           txn_row_get(store, xid, TXN_ROW_HEAD).size > 0;
+}
+
 static void index_transaction(struct apply *a, struct assent_bytes xid, struct assent_bytes head)
 {
     struct txn t;
     txn_decode(&t, head);
+    /* Its removal may have begun between two pages. */
+    if (a->level >= LEVEL_FORGOTTEN && !has_whole_branches(a->txn, xid, &t))
+        (void)branch_remove_below(a->txn, xid, BRANCH_KEY_NR, UINT32_MAX);
     txn_index_move(a->txn, xid, &t, (enum txn_status)0, t.status);
     txn_index_incarnation(a->txn, xid, &t);
     timer_set_removal(a, t.finished_us + retention_us(a->txn), TIMER_RETENTION, xid);
@@ -62,6 +109,8 @@ static void store_record(struct apply *a, struct move *m, enum record_kind kind,
         [RECORD_BUSINESS] = STORE_BUSINESS,     [RECORD_TOPIC] = STORE_TOPICS,
         [RECORD_STATISTICS] = STORE_STATISTICS,
     };
+    if (a->level >= LEVEL_FORGOTTEN && follows_head(a->txn, kind, key))
+        return;
     if (kind == RECORD_REMOVE_TXN)
         remove_transaction(a->txn, key);
     else if (kind == RECORD_RESPONSE)
@@ -126,16 +175,28 @@ static struct assent_bytes load_cursor(const struct apply *a, struct store_key *
     return cursor;
 }
 
+static bool can_store(const struct apply *a, const struct move *m, const struct codec_node *page)
+{
+    const struct assent_bytes ns = a->command->session.ns;
+    struct assent_bytes fragments = {NULL, 0};
+    struct store_key k;
+    (void)store_get(a->txn, STORE_AUDIT, move_make_prefix(&k, MOVE_KEY_FRAGMENTS, ns), &fragments);
+    return page_is_sound(page, ns, m->id, &fragments);
+}
+
 /* A page that does not begin at the cursor is a repetition, and changes nothing. */
 static int import_page(struct apply *a, struct move *m, const struct codec_node *page)
 {
     struct store_key k;
-    if (codec_kind(page) != CODEC_LIST || codec_size(page) != PAGE_RECORDS + 1)
+    if (codec_kind(page) != CODEC_LIST || codec_size(page) != PAGE_RECORDS + 1 ||
+        (a->level >= LEVEL_FORGOTTEN && !page_has_layout(page)))
         return refuse(a, ASSENT_INVALID, "page: it is damaged, or belongs to another move");
     if (codec_as_uint(codec_at(page, PAGE_FORMAT_AT)) != PAGE_FORMAT ||
         codec_as_uint(codec_at(page, PAGE_LEVEL)) > a->level)
         return refuse(a, ASSENT_CONFLICT, "the source works at a higher feature level than this cluster");
     if (!m->complete && bytes_equal(codec_as_bytes(codec_at(page, PAGE_FROM)), load_cursor(a, &k))) {
+        if (a->level >= LEVEL_FORGOTTEN && !can_store(a, m, page))
+            return refuse(a, ASSENT_INVALID, PAGE_UNSOUND_MESSAGE);
         store_records(a, m, codec_at(page, PAGE_RECORDS));
         store_put(a->txn, STORE_META, key_bytes(&k), codec_as_bytes(codec_at(page, PAGE_TO)));
         move_save(a, a->command->session.ns, m);

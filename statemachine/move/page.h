@@ -8,8 +8,7 @@
  *
  * Pages and cursors are compressed msgpack with a checksum, in base64.  Rows keep their stored formats,
  * except that times are wall times, since each cluster has an elapsed time of its own.  The checksum covers
- * the namespace and the id of the move.  It protects the decoders of stored rows from mistakes, not from an
- * administrator who forges a page. */
+ * the namespace and the id of the move.  A page with a correct checksum is still checked (check.c). */
 #ifndef STATEMACHINE_MOVE_PAGE_H
 #define STATEMACHINE_MOVE_PAGE_H
 
@@ -59,6 +58,14 @@ void page_write_cursor(const struct page_cursor *cursor, struct assent_bytes ns,
 /* An empty text is the beginning. */
 bool page_read_cursor(struct assent_bytes text, struct assent_bytes ns, uint64_t id,
                       struct page_cursor *cursor);
+
+#define PAGE_UNSOUND_MESSAGE "page: it holds a record that this cluster cannot read"
+
+bool page_has_layout(const struct codec_node *page);
+/* Can the records of a page that has the layout be stored and read?  `fragments`: what earlier pages have
+ * brought of a large row; with NULL, fragments are not examined. */
+bool page_is_sound(const struct codec_node *page, struct assent_bytes ns, uint64_t id,
+                   const struct assent_bytes *fragments);
 
 /* Write a row to `out` with its times converted by wall_of() or wall_find_elapsed(). */
 void page_convert_times(enum record_kind kind, struct assent_bytes key, struct assent_bytes value,

@@ -8,7 +8,10 @@
 
 #include "common/cluster_identity.h"
 #include "common/codec/values.h"
+#include "statemachine/clocks/advance.h"
 #include "statemachine/freeze/freeze.h"
+#include "statemachine/move/restored.h"
+#include "statemachine/shared/apply_admin.h"
 #include "statemachine/shared/audit.h"
 #include "statemachine/shared/sm_private.h"
 #include "statemachine/transactions/message/outbox.h"
@@ -152,6 +155,19 @@ static void continue_sequences(struct apply *a)
     }
 }
 
+/* The lost target may have issued numbers ever since the move began. */
+static void skip_lost_numbers(struct apply *a, const struct move *m)
+{
+    const int64_t lost_us = wall_of(a->wall, a->now_us) - wall_of(a->wall, m->began_us);
+    const uint64_t margin = advance_choose_margin(a, (uint64_t)MAX(lost_us, 0));
+    struct store_key name = {.size = 0};
+    for (uint64_t id; find_next_sequence(a, &name, &id);) {
+        struct store_key row = {.size = 0};
+        key_u64(&row, MIN(load_sequence(a->txn, key_bytes(&name)) + margin, COUNTER_MAX));
+        usage_put(a->txn, STORE_SEQUENCES, key_bytes(&name), key_bytes(&row));
+    }
+}
+
 /* ---- responses ---- */
 
 static void write_identity(struct codec_writer *out, const char *key, uint64_t identity)
@@ -164,7 +180,7 @@ static void write_identity(struct codec_writer *out, const char *key, uint64_t i
     codec_cstr(out, text);
 }
 
-enum { STATUS_PAIRS = 6, DETAIL_PAIRS = 15 };
+enum { STATUS_PAIRS = 6, DETAIL_PAIRS = 15, RESTORE_PAIRS = 2 };
 
 static void write_status(struct apply *a, const struct move *m, uint32_t more_pairs)
 {
@@ -197,7 +213,11 @@ int move_respond(struct apply *a, const struct move *m)
 {
     struct assent_bytes cursor = {NULL, 0};
     struct store_key k;
-    write_status(a, m, DETAIL_PAIRS);
+    write_status(a, m, DETAIL_PAIRS + (a->level >= LEVEL_FORGOTTEN ? RESTORE_PAIRS : 0));
+    if (a->level >= LEVEL_FORGOTTEN) {
+        codec_pair_bool(a->out, "held", move_is_held(a->txn, get_namespace(a)));
+        wall_pair(a->wall, a->out, "acceptedSinceUs", move_load_work_us(a));
+    }
     write_identity(a->out, "ownCluster", names_load_identity(a->txn));
     codec_pair_uint(a->out, "id", m->id);
     codec_pair_uint(a->out, "origin", m->origin);
@@ -324,9 +344,25 @@ static int reopen_namespace(struct apply *a, struct move *m)
     return ASSENT_OK;
 }
 
+/* A new move of the copies that have not expired. */
+static int seal_again(struct apply *a, struct move *m)
+{
+    if (a->level < LEVEL_FORGOTTEN || !m->complete || !arg_bool(a->command, MOVE_STEP_FORCE, false))
+        return move_refuse_request(a, m);
+    skip_lost_numbers(a, m);
+    m->status = MOVE_SEALED;
+    m->id = MAX(a->token, m->id + 1);
+    m->token = MAX(m->token, m->id);
+    m->began_us = a->now_us;
+    m->complete = false;
+    return ASSENT_OK;
+}
+
 /* It stays CLOSED while something is unfinished, or flagged: only the source has the evidence for that. */
 static int seal_namespace(struct apply *a, struct move *m)
 {
+    if (m->status == MOVE_MOVED)
+        return seal_again(a, m);
     if (m->status == MOVE_CLOSED &&
         count_transactions(a, txn_unfinished()) + txn_count_flagged(a->txn, get_namespace(a)) == 0) {
         m->status = MOVE_SEALED;
@@ -347,12 +383,23 @@ static int retire_namespace(struct apply *a, struct move *m)
             rv = check_sequences(a);
         if (rv != ASSENT_OK)
             return rv;
+        if (move_is_served(m) && move_load_work_us(a) != 0 && !arg_bool(a->command, MOVE_STEP_DISCARD, false))
+            return refuse(a, ASSENT_CONFLICT,
+                          "the namespace has accepted work here since the restore; `discard` gives it up");
+        m->complete = m->complete && (a->level < LEVEL_FORGOTTEN || m->id == get_id(a));
         m->id = get_id(a);
         m->origin = arg_uint(a->command, MOVE_STEP_ORIGIN, m->origin);
         set_peer(a, m, peer);
         attach_sequences(a, m->id);
     } else if (get_id(a) != m->id) {
         return move_refuse_request(a, m);
+    }
+    if (a->level >= LEVEL_FORGOTTEN) {
+        if (m->status != MOVE_MOVED)
+            m->complete = m->status == MOVE_SEALED && !arg_bool(a->command, MOVE_STEP_FORCE, false);
+        m->has_leftovers = true;
+        move_forget_work(a);
+        pauses_renew_revision(a);
     }
     m->has_leftovers = m->has_leftovers || m->status != MOVE_MOVED;
     m->status = MOVE_MOVED;
@@ -459,6 +506,8 @@ static int remove_leftovers(struct apply *a, struct move *m)
         for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++)
             done &= move_remove_rows(a->txn, tables[i], key_bytes(&k), &budget);
     }
+    if (m->status == MOVE_MOVED && a->level >= LEVEL_FORGOTTEN)
+        done &= move_stop_messages(a);
     m->has_leftovers = !done;
     return ASSENT_OK;
 }
@@ -474,7 +523,7 @@ static const struct {
     {begin_leaving, UINT32_MAX, true},
     {close_namespace, IN(LEAVING) | IN(CLOSED), false},
     {reopen_namespace, IN(LEAVING) | IN(CLOSED), false},
-    {seal_namespace, IN(CLOSED) | IN(SEALED), false},
+    {seal_namespace, IN(CLOSED) | IN(SEALED) | IN(MOVED), false},
     {retire_namespace, ~IN(ARRIVING), true},
     {keep_namespace, IN(SERVED) | IN(LEAVING) | IN(CLOSED) | IN(SEALED), false},
     {begin_arriving, UINT32_MAX, true},
@@ -503,9 +552,10 @@ int move_step(struct apply *a)
         strcmp(m.endpoints, before.endpoints) != 0 ||
         strcmp(m.native_endpoints, before.native_endpoints) != 0) {
         char subject[AUDIT_SUBJECT_BYTES_MAX];
-        (void)snprintf(subject, sizeof subject, "%.*s, cluster %016" PRIx64 " at %.400s%s", (int)word.size,
+        (void)snprintf(subject, sizeof subject, "%.*s, cluster %016" PRIx64 " at %.400s%s%s", (int)word.size,
                        (const char *)word.base, m.peer != 0 ? m.peer : before.peer,
-                       m.peer != 0 ? m.endpoints : before.endpoints, m.follow ? ", clients follow" : "");
+                       m.peer != 0 ? m.endpoints : before.endpoints, m.follow ? ", clients follow" : "",
+                       arg_bool(a->command, MOVE_STEP_DISCARD, false) ? ", new work discarded" : "");
         audit_act(a, "namespace_move", bytes_of(""), bytes_of(subject), MOVE_STEP_BY);
     }
     return move_respond(a, &m);

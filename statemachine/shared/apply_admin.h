@@ -12,5 +12,7 @@ ADMIN_QUERIES(DECLARE_QUERY_FUNCTION)
 bool feature_level_restores(const struct names *names, const struct command *command);
 /* Of the newest state of `txn`. */
 uint32_t feature_level_load(struct store_txn *txn);
+/* Make the executor read the pauses again, and go back for the work that it has passed over. */
+void pauses_renew_revision(struct apply *a);
 
 #endif /* STATEMACHINE_APPLY_ADMIN_H */

@@ -117,6 +117,20 @@ bool move_serves_namespace(struct store_txn *store, struct assent_bytes ns)
     return move_is_served(&m);
 }
 
+bool move_has_hold(struct store_txn *store)
+{
+    struct assent_bytes row;
+    return store_get(store, STORE_META, bytes_of(MOVE_HOLD_KEY), &row);
+}
+
+bool move_is_held(struct store_txn *store, struct assent_bytes ns)
+{
+    struct store_key k;
+    struct assent_bytes row;
+    return move_has_hold(store) &&
+           !store_get(store, STORE_META, move_make_meta_key(&k, MOVE_HOLD_KEY "/", ns), &row);
+}
+
 void move_log_change(struct apply *a, struct assent_bytes xid)
 {
     struct assent_bytes ns;

@@ -17,6 +17,18 @@
  * The two never both serve: `open` needs the last page, which only a SEALED source exports, and a SEALED
  * source serves again only after `discard`, which excludes `open`.
  *
+ * A backup cannot know of a later move.  Two forced steps repair a restored cluster:
+ *
+ *   retire    it had the namespace at the backup, and now names the cluster that has it
+ *   seal      from MOVED: the former source sends the namespace to a restored target once more
+ *
+ * A restore with SM_HOLD_NAMESPACES leaves time for that.  Until an operator confirms a namespace, its
+ * clients are refused and none of its messages is delivered.  That includes the namespaces that the backup
+ * lacks.
+ *
+ *   META   "move_hold"                   -> nothing, while that lasts
+ *   META   "move_hold/" ns               -> nothing: it is confirmed
+ *   META   "move_work/" ns               -> the Raft cluster id, and when that cluster first accepted work
  *   META   "move/" ns                    -> struct move; absent: it has never moved
  *   META   "move_cursor/" ns             -> where the import continues (move/page.h)
  *   META   "move_sequence/" name         -> id of the move, ns.  The sequence works only where ns is served
@@ -31,6 +43,7 @@
 
 #define MOVE_SEQUENCE_PREFIX "move_sequence/"
 #define MOVE_CURSOR_PREFIX   "move_cursor/"
+#define MOVE_HOLD_KEY        "move_hold"
 #define MOVE_FORMER_MAX      16u
 /* Beside a former cluster's tag: that cluster has an archive, which may know what the state has forgotten. */
 #define MOVE_TAG_ARCHIVED (UINT64_C(1) << 63)
@@ -53,7 +66,7 @@ struct move {
     uint64_t arrival_id; /* of the last move that was opened here */
     uint64_t token;      /* the largest that the source has issued */
     bool follow;         /* clients may switch to the endpoints by themselves */
-    bool complete;       /* the last page has been imported */
+    bool complete;       /* the last page has been imported; of MOVED: it has left from SEALED */
     bool has_leftovers;  /* `clean` has rows to remove */
     uint32_t former_count;
     struct {
@@ -74,6 +87,10 @@ static inline bool move_is_served(const struct move *m)
     return m->status <= MOVE_CLOSED;
 }
 bool move_serves_namespace(struct store_txn *store, struct assent_bytes ns);
+
+bool move_has_hold(struct store_txn *store);
+/* Is the namespace still closed after a restore? */
+bool move_is_held(struct store_txn *store, struct assent_bytes ns);
 
 /* For txn_save(), when the transaction has ended. */
 void move_log_change(struct apply *a, struct assent_bytes xid);

@@ -22,6 +22,7 @@ struct sm {
     bool marking;    /* transactions/doubt.h */
     bool polls;      /* hooks.h */
     bool has_moves;  /* move_state.h */
+    bool has_hold;   /* move_state.h */
     bool has_quotas; /* false: no namespace has one, so commands need not look for theirs */
     struct codec_arena arena;
     struct codec_writer results; /* of one sm_apply(), one after the other */

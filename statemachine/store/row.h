@@ -1,7 +1,8 @@
 /* The bytes of stored rows: fixed-width big-endian integers and length-prefixed runs.  Private to
  * statemachine/.
  *
- * Reading asserts: a row was written by this code, so a short one is our own error or a damaged store. */
+ * Reading asserts: a row was written by this code, so a short one is our own error or a damaged store.
+ * A row from another cluster goes through row_try() first. */
 #ifndef STATEMACHINE_ROW_H
 #define STATEMACHINE_ROW_H
 
@@ -16,6 +17,14 @@
 /* Largest counter of any clock: what a field of a command can carry back. */
 #define COUNTER_MAX ((uint64_t)INT64_MAX)
 
+/* Run `read`, and return false if a row_require() fails in it.  That leaves `read` at once, so it must not
+ * hold memory or a cursor. */
+bool row_try(void (*read)(const void *data), const void *data);
+/* Returns only outside of row_try(). */
+void row_escape(void);
+
+#define row_require(condition) ((condition) ? (void)0 : (row_escape(), assert(condition)))
+
 struct row_writer {
     uint8_t *base;
     size_t size, capacity;
@@ -23,7 +32,7 @@ struct row_writer {
 
 static inline void row_put(struct row_writer *w, const void *bytes, size_t size)
 {
-    assert(size <= w->capacity - w->size);
+    row_require(size <= w->capacity - w->size);
     if (size > 0)
         memcpy(w->base + w->size, bytes, size);
     w->size += size;
@@ -66,7 +75,7 @@ static inline struct assent_bytes row_written(const struct row_writer *w)
 
 static inline struct assent_bytes row_take(struct assent_bytes *row, size_t size)
 {
-    assert(size <= row->size);
+    row_require(size <= row->size);
     struct assent_bytes taken = {row->base, size};
     row->base += size;
     row->size -= size;

@@ -122,6 +122,25 @@ void branch_move(struct branch_progress *p, enum branch_status to)
 
 enum { PROGRESS_FORMAT = 2 };
 
+void branch_progress_decode(struct assent_bytes row, struct branch_progress *p)
+{
+    uint64_t format = row_take_u8(&row);
+    row_require(format == PROGRESS_FORMAT);
+    p->status = (enum branch_status)row_take_u8(&row);
+    p->attempts = row_take_u32(&row);
+    p->next_due_us = (int64_t)row_take_u64(&row);
+    p->finished_us = (int64_t)row_take_u64(&row);
+    p->error = row_take_bytes(&row);
+    p->action = (enum sm_outcome)row_take_u8(&row);
+    p->errors = row_take_u32(&row);
+    p->waiting = row_take_u32(&row);
+    p->acknowledge_us = row.size > 0 ? (int64_t)row_take_u64(&row) : 0;
+    p->ongoing = row.size > 0 ? row_take_u32(&row) : 0;
+    p->outcome = row.size > 0 ? (enum txn_outcome)row_take_u8(&row) : TXN_OUTCOME_NONE;
+    p->corrected = row.size > 0 && row_take_u8(&row) != 0;
+    row_require(row.size == 0);
+}
+
 void branch_progress_load(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
                           const struct txn *t, const struct branch_plan *plan, struct branch_progress *p)
 {
@@ -133,21 +152,7 @@ void branch_progress_load(struct store_txn *store, struct assent_bytes xid, uint
     branch_key(&k, xid, BRANCH_KEY_PROGRESS, ordinal);
     struct assent_bytes r;
     if (store_get(store, STORE_BRANCHES, key_bytes(&k), &r)) {
-        uint64_t format = row_take_u8(&r);
-        assert(format == PROGRESS_FORMAT);
-        p->status = (enum branch_status)row_take_u8(&r);
-        p->attempts = row_take_u32(&r);
-        p->next_due_us = (int64_t)row_take_u64(&r);
-        p->finished_us = (int64_t)row_take_u64(&r);
-        p->error = row_take_bytes(&r);
-        p->action = (enum sm_outcome)row_take_u8(&r);
-        p->errors = row_take_u32(&r);
-        p->waiting = row_take_u32(&r);
-        p->acknowledge_us = r.size > 0 ? (int64_t)row_take_u64(&r) : 0;
-        p->ongoing = r.size > 0 ? row_take_u32(&r) : 0;
-        p->outcome = r.size > 0 ? (enum txn_outcome)row_take_u8(&r) : TXN_OUTCOME_NONE;
-        p->corrected = r.size > 0 && row_take_u8(&r) != 0;
-        assert(r.size == 0);
+        branch_progress_decode(r, p);
         return;
     }
     if (t->waits && !phase_two_is_released(t, plan))
@@ -413,7 +418,7 @@ static int branch_report_one(struct apply *a, const struct report *r)
     if (!saved && (changed || t.status != before || t.pending != pending))
         txn_save(a, xid, &t);
     if (r->outcome == SM_OUTCOME_SUCCESS)
-        ordering_flag_restored(a, xid, &t);
+        ordering_flag_restored(a, xid, &t, r->certainty == SM_UNVERIFIED);
     return ASSENT_OK;
 }
 

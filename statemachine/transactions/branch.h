@@ -83,6 +83,7 @@ struct branch_plan {
 };
 /* The fields of enum branch_option, which begin at `at` of `args`. */
 int branch_options_parse(struct apply *a, const struct codec_node *args, uint32_t at, struct branch_plan *p);
+void branch_plan_decode(struct assent_bytes row, struct branch_plan *p);
 bool branch_plan_load(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
                       struct branch_plan *p);
 /* Of a row larger than `bytes_max`, load only the head, without decompressing the payload: `row_size`,
@@ -153,6 +154,7 @@ struct branch_progress {
     bool corrected;           /* since the call that may be in progress was due */
     int64_t asked_for_us;     /* the wait that the last answer asked for; not stored */
 };
+void branch_progress_decode(struct assent_bytes row, struct branch_progress *p);
 /* Where nothing was reported yet, the progress is derived from the transaction. */
 void branch_progress_load(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
                           const struct txn *t, const struct branch_plan *plan, struct branch_progress *p);

@@ -345,14 +345,14 @@ static void take_plan_head(struct assent_bytes *r, size_t row_size, struct branc
 {
     *p = (struct branch_plan){.row_size = row_size};
     uint64_t format = row_take_u8(r);
-    assert(format == PLAN_FORMAT || format == PLAN_FORMAT_STEP);
+    row_require(format == PLAN_FORMAT || format == PLAN_FORMAT_STEP);
     p->is_step = format == PLAN_FORMAT_STEP;
     p->registered_us = (int64_t)row_take_u64(r);
     p->timeout_ms = row_take_u32(r);
     p->name = row_take_bytes(r);
     for (uint64_t n = row_take_u8(r); n > 0; n--) {
         uint64_t op = row_take_u8(r);
-        assert(op >= SM_OP_CONFIRM && op < SM_OP_NR);
+        row_require(op >= SM_OP_CONFIRM && op < SM_OP_NR);
         if (p->forward == 0)
             p->forward = (enum sm_op)op;
         p->url[op] = row_take_bytes(r);
@@ -403,6 +403,12 @@ static void take_plan_rest(struct assent_bytes r, struct branch_plan *p)
     p->sources = r;
 }
 
+void branch_plan_decode(struct assent_bytes row, struct branch_plan *p)
+{
+    take_plan_head(&row, row.size, p);
+    take_plan_rest(row, p);
+}
+
 bool branch_plan_load_if_small(struct store_txn *store, struct assent_bytes xid, uint32_t ordinal,
                                size_t bytes_max, struct branch_plan *p)
 {
@@ -428,8 +434,7 @@ bool branch_plan_load(struct store_txn *store, struct assent_bytes xid, uint32_t
     struct assent_bytes r;
     if (!store_get(store, STORE_BRANCHES, key_bytes(&k), &r))
         return false;
-    take_plan_head(&r, r.size, p);
-    take_plan_rest(r, p);
+    branch_plan_decode(r, p);
     return true;
 }
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "statemachine/resources/resource.h"
 #include "statemachine/transactions/database.h"
 #include "statemachine/transactions/nest.h"
 
@@ -142,6 +143,12 @@ static enum txn_outcome compare_skip(const struct apply *a, const struct txn *t,
     return (found & (unproven | SM_FOUND_UNREADABLE)) != 0 ? TXN_OUTCOME_UNVERIFIED : TXN_OUTCOME_NONE;
 }
 
+static bool is_followed(enum decision_kind kind, uint64_t found)
+{
+    return (kind == DECIDES_COMMIT && (found & SM_FOUND_COMMITTED) != 0) ||
+           (kind == DECIDES_ROLLBACK && (found & SM_FOUND_ROLLED_BACK) != 0);
+}
+
 /* One branch that has followed a decision proves it, whatever the unreadable ones show. */
 static enum txn_outcome compare_evidence(const struct apply *a, const struct txn *t, enum decision_kind kind,
                                          uint64_t found)
@@ -160,8 +167,8 @@ static enum txn_outcome compare_evidence(const struct apply *a, const struct txn
     if (kind == DECIDES_STOP && txn_stands(t) == TXN_COMMITTING && (found & SM_FOUND_PREPARED) != 0 &&
         a->level >= LEVEL_STOPPED_COMMITS)
         return TXN_OUTCOME_UNVERIFIED;
-    const bool proven = (kind == DECIDES_COMMIT && committed) || (kind == DECIDES_ROLLBACK && rolled_back);
-    return (found & SM_FOUND_UNREADABLE) != 0 && !proven ? TXN_OUTCOME_UNVERIFIED : TXN_OUTCOME_NONE;
+    return (found & SM_FOUND_UNREADABLE) != 0 && !is_followed(kind, found) ? TXN_OUTCOME_UNVERIFIED
+                                                                           : TXN_OUTCOME_NONE;
 }
 
 static void raise_flag(struct decision_flag *flag, enum txn_outcome outcome, const char *why,
@@ -229,6 +236,17 @@ static bool may_have_services(struct store_txn *store, struct assent_bytes xid, 
                           (t->branches == 0 && t->children == 0 && found == 0 && !t->presumed));
 }
 
+/* Only a branch that has followed a decision proves it.  Prepared ones do not, because the backup may lack a
+ * further branch, and an absent one may have ended in either way.  A command without evidence in a cluster
+ * with databases is the leader's own, and applies the decision that the archive has. */
+static bool is_proven(const struct apply *a, const struct decision *d, enum decision_kind kind,
+                      uint64_t found)
+{
+    if (codec_kind(d->evidence) != CODEC_LIST && resources_tag(a->txn) != 0)
+        return true;
+    return (found & SM_FOUND_ABSENT) == 0 && is_followed(kind, found);
+}
+
 int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t, const struct decision *d,
                    struct decision_flag *flag)
 {
@@ -273,5 +291,11 @@ int decision_check(struct apply *a, struct assent_bytes xid, const struct txn *t
         inherit_outcomes(a, xid, t, kind != DECIDES_NOTHING && kind != DECIDES_STOP, flag);
     if (t->outcome == TXN_OUTCOME_IN_DOUBT && a->level >= LEVEL_SKIP_FLAGGED)
         inherit_branch_outcomes(a->txn, xid, t, flag);
+    if (t->outcome == TXN_OUTCOME_IN_DOUBT && a->level >= LEVEL_FORGOTTEN && kind != DECIDES_NOTHING &&
+        kind != DECIDES_STOP && !is_proven(a, d, kind, found))
+        raise_flag(flag, TXN_OUTCOME_UNVERIFIED,
+                   detail.size > 0 ? "it was in doubt, and the evidence does not prove the decision: "
+                                   : "it was in doubt, and no evidence proves the decision",
+                   detail);
     return ASSENT_OK;
 }

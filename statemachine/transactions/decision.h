@@ -4,6 +4,7 @@
  *     the evidence agrees, or there is none to be had    the action is performed
  *     it contradicts the action                          refused; with an override performed, and HEURISTIC
  *     a database that might contradict it is unreadable  performed, and UNVERIFIED
+ *     it was in doubt, and nothing proves the decision   performed, and UNVERIFIED
  *
  * Stopping a nested transaction needs no database: the transaction around it would end without it, so it is
  * always flagged.  A service cannot be asked, so skipping its branch or settling its transaction is

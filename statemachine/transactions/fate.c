@@ -14,8 +14,10 @@
 #include "common/codec/prepared.h"
 #include "common/codec/text.h"
 #include "statemachine/resources/resource.h"
+#include "statemachine/restore_state.h"
 #include "statemachine/shared/move_state.h"
 #include "statemachine/shared/names.h"
+#include "statemachine/shared/restores.h"
 #include "statemachine/shared/settings.h"
 #include "statemachine/shared/sm.h"
 #include "statemachine/transactions/branch.h"
@@ -24,18 +26,29 @@
 #include "statemachine/transactions/shrink.h"
 #include "statemachine/transactions/txn_incarnation.h"
 #include "statemachine/transactions/txn_index.h"
+#include "statemachine/transactions/whole.h"
+
+/* Does a prepared id show which cluster has begun its transaction?  It does unless a client drew the xid. */
+static bool names_its_maker(struct assent_bytes xid, struct incarnation incarnation)
+{
+    return incarnation.token != 0 || scoped_name(xid, NULL).size == 32;
+}
 
 /* Would the state know the transaction, had there been a decision?  In a cluster that was restored or
- * recovered it does if this cluster has made the xid or the incarnation itself. */
-static bool is_remembered(struct store_txn *read, struct assent_bytes xid, struct incarnation incarnation)
+ * recovered it does if this cluster has made the xid or the incarnation itself.  presumeAbort covers the
+ * others, unless their branch is known to be older (`is_older`). */
+static bool is_remembered(struct store_txn *read, uint32_t level, struct assent_bytes xid,
+                          struct incarnation incarnation, bool is_older)
 {
     const struct names n = names_load(read);
     struct assent_bytes own = scoped_name(xid, NULL);
     char draw[17];
     snprintf(draw, sizeof(draw), "%016llx", (unsigned long long)n.draw);
+    if (!names_lost(read) && !(is_older && level >= LEVEL_FORGOTTEN && restores_has_any(read)))
+        return true;
     if (incarnation.token != 0)
-        return !names_lost(read) || incarnation_is_of(incarnation, n.draw);
-    return !names_lost(read) || (own.size == 32 && memcmp(own.base, draw, 16) == 0);
+        return incarnation_is_of(incarnation, n.draw);
+    return own.size == 32 && memcmp(own.base, draw, 16) == 0;
 }
 
 static enum sm_fate parse_tx_decision(struct assent_bytes business_type, struct assent_bytes name)
@@ -51,9 +64,7 @@ enum sm_fate fate_of_tx_decision(struct store_txn *store, struct assent_bytes xi
 {
     if (t->mode != TXN_MODE_WORKFLOW)
         return SM_FATE_OPEN;
-    struct assent_bytes row = txn_row_get(store, xid, TXN_ROW_CALLBACK);
-    (void)row_take_bytes(&row); /* the URL */
-    return parse_tx_decision(t->business_type, row_take_bytes(&row));
+    return parse_tx_decision(t->business_type, txn_callback_load(store, xid).name);
 }
 
 /* `branch` empty: of the transaction as a whole. */
@@ -82,7 +93,9 @@ enum sm_fate sm_fate(struct sm *sm, struct assent_bytes xid, struct incarnation 
     struct txn t;
     *status = "";
     if (!txn_load(read, xid, &t) || !txn_has_incarnation(&t, incarnation))
-        return is_remembered(read, xid, incarnation) ? SM_FATE_UNKNOWN : SM_FATE_LOST;
+        return is_remembered(read, sm_level(sm), xid, incarnation, names_its_maker(xid, incarnation))
+                   ? SM_FATE_UNKNOWN
+                   : SM_FATE_LOST;
     *status = txn_status_name(t.status);
     const enum sm_fate fate = fate_of(read, xid, branch, &t);
     return fate == SM_FATE_OPERATOR || txn_ended(t.status) ? fate : SM_FATE_OPEN; /* the executor calls it */
@@ -94,6 +107,19 @@ const char *sm_fate_name(enum sm_fate fate)
         [SM_FATE_OPEN] = "WAIT",        [SM_FATE_COMMIT] = "COMMIT", [SM_FATE_ROLLBACK] = "ROLLBACK",
         [SM_FATE_UNKNOWN] = "ROLLBACK", [SM_FATE_LOST] = "OPERATOR", [SM_FATE_OPERATOR] = "OPERATOR"};
     return names[fate];
+}
+
+bool sm_may_predate_restore(struct sm *sm, uint64_t revision, const uint64_t *age_ms, int64_t wall_us)
+{
+    struct store_txn *read = sm_read(sm);
+    const int64_t restored_us = restores_find_latest_wall_us(read);
+    if (restored_us == 0 || sm_level(sm) < LEVEL_FORGOTTEN)
+        return false;
+    if (age_ms != NULL)
+        return wall_us - (int64_t)*age_ms * 1000 < restored_us;
+    const int64_t registered_us = (int64_t)(revision - names_load(read).ahead_us);
+    return registered_us > restores_find_latest_us(read) &&
+           registered_us > sm_time_us(sm) - retention_us(read);
 }
 
 struct sm_horizon sm_find_horizon(struct sm *sm)
@@ -156,10 +182,12 @@ static void record_unknown(struct apply *a, struct assent_bytes xid, const struc
     t->retry = retry_default;
     t->presumed = t->asked = true;
     t->incarnation = id->incarnation;
+    const bool is_older = (id->tag != 0 && names_its_maker(xid, id->incarnation)) ||
+                          arg_bool(a->command, TXN_RESOLVE_PREDATES_RESTORE, false);
     if (fate_is_archived_elsewhere(a->txn, id))
         doubt_raise_because(a, xid, t,
                             "in doubt: the archive of the namespace's former cluster may have the decision");
-    else if (is_remembered(a->txn, xid, id->incarnation))
+    else if (is_remembered(a->txn, a->level, xid, id->incarnation, is_older))
         txn_back(a, xid, t, bytes_of("presumed abort: a branch was prepared under an unknown xid"));
     else
         doubt_raise(a, xid, t);
@@ -243,7 +271,8 @@ int fate_check_tx_decision(struct apply *a, struct assent_bytes xid, const struc
     enum sm_fate fate = wanted;
     if (there != NULL)
         fate = fate_of(a->txn, xid, (struct assent_bytes){NULL, 0}, there);
-    else if (wanted == SM_FATE_ROLLBACK && !is_remembered(a->txn, xid, (struct incarnation){0, 0}))
+    else if (wanted == SM_FATE_ROLLBACK &&
+             !is_remembered(a->txn, a->level, xid, (struct incarnation){0, 0}, false))
         fate = SM_FATE_OPERATOR;
     if (fate == SM_FATE_OPERATOR)
         return refuse(a, ASSENT_TXN_IN_DOUBT, "the cluster was restored and may have lost the decision");

@@ -206,7 +206,7 @@ static bool has_unfinished_step_owner(struct store_txn *store, const struct txn 
 {
     struct txn up = *t;
     struct store_key at;
-    while (up.steps && up.parent.size > 0) {
+    for (int depth = 0; up.steps && up.parent.size > 0 && depth <= NEST_DEPTH_MAX; depth++) {
         key_init(&at);
         key_tail(&at, up.parent);
         if (!txn_load(store, key_bytes(&at), &up))

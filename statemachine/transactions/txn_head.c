@@ -192,7 +192,7 @@ static void decode_shrunk(struct assent_bytes r, struct txn *t)
         t->outcome = t->stored_outcome = (enum txn_outcome)row_take_u8(&r);
         t->error = row_take_bytes(&r);
     }
-    assert(r.size == 0 && txn_ended(t->status));
+    row_require(r.size == 0 && txn_ended(t->status));
 }
 
 /* ---- the whole head ---- */
@@ -274,7 +274,7 @@ static void saga_decode(struct txn *t, struct assent_bytes *r)
 
 void txn_decode(struct txn *t, struct assent_bytes value)
 {
-    assert(value.size <= sizeof(t->raw));
+    row_require(value.size <= sizeof(t->raw));
     memcpy(t->raw, value.base, value.size);
     memset(t, 0, offsetof(struct txn, raw));
     struct assent_bytes r = {t->raw, value.size};
@@ -283,7 +283,7 @@ void txn_decode(struct txn *t, struct assent_bytes value)
         decode_shrunk(r, t);
         return;
     }
-    assert(format == TXN_FORMAT || format == TXN_FORMAT_INCARNATION);
+    row_require(format == TXN_FORMAT || format == TXN_FORMAT_INCARNATION);
     if (format == TXN_FORMAT_INCARNATION) {
         t->incarnation.cluster = row_take_u32(&r);
         t->incarnation.token = row_take_u64(&r);
@@ -338,9 +338,9 @@ void txn_decode(struct txn *t, struct assent_bytes value)
         t->releases_at = (flags & TXN_RELEASES_AT) != 0;
         t->no_topics = (flags & TXN_HAS_NO_TOPICS) != 0;
     }
-    assert(r.size == 0);
-    assert(t->status > 0 && t->status < TXN_STATUS_NR);
-    assert(t->mode > 0 && t->mode < TXN_MODE_NR);
+    row_require(r.size == 0);
+    row_require(t->status > 0 && t->status < TXN_STATUS_NR);
+    row_require(t->mode > 0 && t->mode < TXN_MODE_NR);
 }
 
 bool txn_load(struct store_txn *store, struct assent_bytes xid, struct txn *t)

@@ -124,10 +124,10 @@ static bool prepare_same(struct apply *a, struct assent_bytes xid, const struct 
     }
     if (!txn_head_same(a, xid, there, t, WORKFLOW_PREPARE_OPTIONS)) /* of one mode, then */
         return false;
-    struct assent_bytes row = txn_row_get(a->txn, xid, TXN_ROW_CALLBACK);
-    return bytes_equal(row_take_bytes(&row), arg_bytes(a->command, WORKFLOW_PREPARE_CALLBACK_URL)) &&
-           bytes_equal(row_take_bytes(&row), arg_bytes(a->command, WORKFLOW_PREPARE_NAME)) &&
-           bytes_equal(row_take_bytes(&row), arg_bytes(a->command, WORKFLOW_PREPARE_DATA));
+    const struct txn_callback callback = txn_callback_load(a->txn, xid);
+    return bytes_equal(callback.url, arg_bytes(c, WORKFLOW_PREPARE_CALLBACK_URL)) &&
+           bytes_equal(callback.name, arg_bytes(c, WORKFLOW_PREPARE_NAME)) &&
+           bytes_equal(callback.payload, arg_bytes(c, WORKFLOW_PREPARE_DATA));
 }
 
 bool workflow_prepare_differs(struct apply *a, struct assent_bytes xid, const struct txn *there)

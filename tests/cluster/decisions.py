@@ -1,13 +1,18 @@
 """An operator's settle, back, force and skip against the evidence of a real database.
 
     python3 decisions.py BUILD"""
+import contextlib
 import json
 import os
+import socket
+import subprocess
 import sys
+import threading
+import time
 from typing import Any
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from databases import Postgres  # noqa: E402
+from databases import MySql, Postgres  # noqa: E402
 from nodes import Cluster  # noqa: E402
 from processes import until  # noqa: E402
 
@@ -29,6 +34,9 @@ RESTORED: list[tuple[str, Action, bool]] = [
     ("sent", COMMIT, True), ("sent", ROLLBACK, False), ("sent", FORCE, False),
     ("unsent", ROLLBACK, True), ("unsent", COMMIT, False),
 ]
+# These agree with the evidence, which does not prove them.
+UNPROVEN = [("prepared", COMMIT), ("prepared", ROLLBACK), ("prepared", CONTINUE), ("half rolled back", CONTINUE),
+            ("child half rolled back", ROLLBACK)]
 LIVE: list[tuple[str, Action, bool]] = [
     ("sent", BACK, False), ("sent", FORCE, False), ("sent", DELIVER, True),
     ("unsent", BACK, True), ("unsent", DELIVER, False), ("prepared", BACK, True),
@@ -82,7 +90,8 @@ def check_rows(cluster: Cluster, prefix: str, rows: list[tuple[str, Action, bool
         before = show(cluster, xid)["status"]
         status, response = act(cluster, xid, action)
         if agrees:
-            assert status == 200 and "outcome" not in response["data"], (happened, action, response)
+            outcome = "UNVERIFIED" if rows is RESTORED and (happened, action) in UNPROVEN else None
+            assert status == 200 and response["data"].get("outcome") == outcome, (happened, action, response)
             continue
         assert status == 409 and " at bank is " in response["error"]["message"], (happened, action, response)
         assert show(cluster, xid)["status"] == before
@@ -149,8 +158,8 @@ def a_child_is_compared_with_its_parent(cluster: Cluster) -> None:
     assert status == 409 and "debit at bank is COMMITTED" in response["error"]["message"], response
     for xid, action in [("late-commit-child", COMMIT), ("late-commit", COMMIT), ("late-rollback-child", ROLLBACK),
                         ("late--child", ROLLBACK)]:
-        status, response = act(cluster, xid, action)
-        assert status == 200 and "outcome" not in response["data"], (xid, response)
+        status, response = act(cluster, xid, action)  # no branch of a child has followed, and its parent inherits that
+        assert status == 200 and response["data"]["outcome"] == "UNVERIFIED", (xid, response)
 
 
 def back_all(cluster: Cluster) -> tuple[int, int]:
@@ -176,6 +185,62 @@ def a_bulk_action_checks_each_transaction(cluster: Cluster, pg: Postgres) -> Non
     assert (acted, refused) == (3, 0)
     assert [show(cluster, f"bulk{i}")["outcome"] for i in range(5)] == ["UNVERIFIED", ""] * 2 + ["UNVERIFIED"]
     assert "bank has not responded" in show(cluster, "bulk0")["lastError"]
+
+
+def an_old_branch_is_not_presumed_to_abort() -> None:
+    """The backup lacks its database, which is registered again after the restore has been declared complete."""
+    xid = f"xa-{'2' * 32}"
+    with Postgres() as pg:
+        with Cluster(sys.argv[1]) as cluster:
+            cluster.call("PUT", "/resource/other", {"kind": "application"})
+            cluster.ctl("snapshot", "save", backup := str(pg.folder / "backup"), check=True)
+            pg.execute(f"begin; prepare transaction 'assent:{cluster.call('GET', '/resource/other/kind')['tag']}:shop@{xid}:01'")
+        with Cluster(sys.argv[1], 1, ["--orphan-after-ms", "1000"], backup=backup) as cluster:
+            cluster.call("POST", "/settings", {"presumeAbort": True, **WHY})
+            cluster.call("PUT", "/resource/bank", pg.resource)
+            assert until(lambda: show(cluster, xid), "the branch is found", tolerate=AssertionError)["outcome"] == "IN_DOUBT"
+            assert pg.execute("select count(*) from pg_prepared_xacts") == "1"
+
+
+def a_commit_that_mariadb_loses_is_flagged() -> None:
+    """A relay ends the preparing session just before XA COMMIT, and its prepared statements make it close slowly."""
+    sessions: list[subprocess.Popen[str]] = []
+
+    def forward(source: socket.socket, target: socket.socket) -> None:
+        with contextlib.suppress(OSError), target:
+            while data := source.recv(65536):
+                if b"xa commit" in data.lower() and sessions:
+                    sessions.pop().kill()
+                    time.sleep(0.001)
+                target.sendall(data)
+
+    def relay() -> None:
+        with contextlib.suppress(OSError):
+            while pair := (listener.accept()[0], socket.create_connection(("127.0.0.1", database.port))):
+                for ends in pair, pair[::-1]:
+                    ends[0].setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                    threading.Thread(target=forward, args=ends, daemon=True).start()
+
+    cache = "".join(f"prepare s{n} from 'select * from credit where id in (?, ?) order by id';" for n in range(5000))
+    with MySql() as database, socket.create_server(("127.0.0.1", 0)) as listener, Cluster(sys.argv[1]) as cluster:
+        threading.Thread(target=relay, daemon=True).start()
+        database.execute("create table credit (id int primary key)")
+        cluster.call("PUT", "/resource/bank",
+                     database.resource | {"address": f"127.0.0.1:{listener.getsockname()[1]}", "tls": "disable"})
+        for number in range(6):
+            begun = cluster.call("POST", "/transaction/begin", {
+                "xid": f"pay-{number}", "mode": "XA", "branches": [{"branch": "b", "resource": "bank"}]}, "shop")
+            name = "'{}', '{}', 1634956148".format(*begun["preparedIds"]["b"].rsplit(":", 1))
+            with subprocess.Popen([*database.build_client_command(), "-n"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                  text=True) as session:
+                print(f"{cache} xa start {name}; insert into credit values ({number}); xa end {name}; xa prepare {name};"
+                      "select 1;", file=session.stdin, flush=True)
+                assert session.stdout and session.stdout.readline() == "1\n"
+                sessions.append(session)
+                cluster.call("POST", "/transaction/commit", {"xid": begun["xid"]}, "shop")
+                until(lambda: show(cluster, begun["xid"])["status"] == "COMMITTED", "the commit is acknowledged")
+            is_there = database.execute(f"select count(*) from credit where id = {number}") == "1"
+            assert is_there or show(cluster, begun["xid"])["outcome"] == "UNVERIFIED"
 
 
 def main() -> None:
@@ -204,6 +269,8 @@ def main() -> None:
             a_child_is_compared_with_its_parent(cluster)
             a_lost_transaction_of_a_library_is_compared_with_its_rows(cluster, pg)
             a_try_that_waits_for_a_lock_may_still_commit(cluster, pg)
+    an_old_branch_is_not_presumed_to_abort()
+    a_commit_that_mariadb_loses_is_flagged()
 
 
 if __name__ == "__main__":

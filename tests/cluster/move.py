@@ -3,6 +3,7 @@
     python3 move.py SOURCES BUILD"""
 import json
 import os
+import shutil
 import subprocess
 import sys
 from typing import Any
@@ -55,6 +56,12 @@ def the_check_names_all_that_is_missing(old: Cluster, new: Cluster, pg: Postgres
     old.call("POST", "/resource/db/test", {})
     expect(move(old, new, "--follow", "--dry-run"), 1, "db leads to another database", "app has other credentials")
     expect(move(old, old), 1, "own cluster")
+
+    pg.execute("drop schema public cascade; create schema public;" + pg.dump(), "other")
+    new.call("DELETE", "/resource/db")
+    new.call("PUT", "/resource/db", pg.resource | {"database": "other"})
+    expect(move(old, new, "--dry-run"), 1, "'other' at the target", "add --same db")
+    assert "resource db" not in move(old, new, "--dry-run", "--same", "db").stderr
 
     new.call("DELETE", "/resource/db")
     new.call("PUT", "/resource/db", pg.resource)
@@ -211,14 +218,63 @@ def former_clusters_are_fenced(a: Cluster, b: Cluster, c: Cluster) -> None:
     expect(move(a, c, "--dry-run", "--force", namespace="bank"), 0, "refuses them to the namespace: kept")
     with Cluster(BUILD, backup=a.folder / "backup") as restored:
         expect(move(restored, c), 1, "the source serves it again")
-        expect(move(restored, c, "--force"), 0, c.nodes[0].url)
+        restored.call("POST", "/transaction/saga", {"xid": "order-2", "steps": [{}]}, "shop")
+        expect(move(restored, c, "--force"), 1, "order-2", "--discard")
+        expect(move(restored, c, "--force", "--discard"), 0, c.nodes[0].url)
         assert restored.send("POST", "/api/v1/transaction/begin", {}, "shop")[0] == 410
         assert restored.send("POST", "/api/v1/sequence/forgotten", {}, "bank")[0] == 409
     assert c.call("POST", "/sequence/forgotten", {}, "shop")["first"] == 7
 
 
+def is_closed(cluster: Cluster) -> bool:
+    return "NAMESPACE_CLOSED" in cluster.nodes[0].request("POST", "/api/v1/transaction/begin", {}, SHOP)[1]
+
+
+def restore_held(cluster: Cluster) -> None:
+    node = cluster.nodes[0]
+    node.stop()
+    shutil.rmtree(node.data)
+    node.restore(cluster.folder / "backup", "--hold-namespaces")
+    cluster.start()
+    until(lambda: is_closed(cluster), "the namespace is closed")
+
+
+def restored_clusters_are_held_and_repaired(a: Cluster, b: Cluster) -> None:
+    """Both backups predate the move.  That of the source has a message that is delivered afterwards."""
+    address = a.start_bank("alice=1000")[1]
+    assert submit(a, address, "order-1")["status"] == "COMMITTED"
+    a.call("POST", "/sequence/invoices", {}, "shop")
+    a.call("POST", "/business/letter/pause", WHY, "shop")
+    a.call("POST", "/transaction/message", {"xid": "letter", "businessType": "letter", "steps": [
+        {"actionUrl": f"http://{address}/action", "payload": {"account": "alice", "amount": 1}}]}, "shop")
+    for cluster in a, b:
+        cluster.ctl("snapshot", "save", str(cluster.folder / "backup"), check=True)
+    a.call("POST", "/business/letter/resume", WHY, "shop")
+    expect(move(a, b, "--sequences", "invoices"), 0)
+    lost = b.call("POST", "/sequence/invoices", {}, "shop")["first"]
+
+    restore_held(b)
+    expect(b.ctl("status"), 0, "closed every namespace that the backup lacks")
+    expect(move(a, b), 1, "the target has forgotten that")
+    expect(move(a, b, "--force"), 0, "gets the source's copy again", "keeps it closed")
+    assert is_closed(b)
+    b.ctl("--namespace", "shop", "namespace", "confirm", check=True)
+    assert submit(b, address, "order-1")["created"] is False
+    assert b.call("POST", "/sequence/invoices", {}, "shop")["first"] > lost
+
+    restore_held(a)
+    a.call("POST", "/business/letter/resume", WHY, "shop")
+    expect(a.ctl("restore", "verify", str(a.folder / "backup")), 0, "closed namespace 'shop'", "namespace confirm all=true")
+    expect(move(a, b, "--force"), 0)
+    a.ctl("namespace", "confirm", "all=true", check=True)
+    assert "closed" not in a.ctl("status", check=True).stdout
+    assert a.send("POST", "/api/v1/transaction/begin", {}, "shop")[0] == 410
+    letter = a.call("GET", "/transaction/letter?archive=true", None, "shop")
+    assert (letter["status"], letter["branches"][0]["attempts"]) == ("STOPPED", 0), letter
+
+
 def await_level(*clusters: Cluster) -> None:
-    until(lambda: all(cluster.nodes[0].read_view().get("featureLevel", 0) >= 22 for cluster in clusters), "the levels rise")
+    until(lambda: all(cluster.nodes[0].read_view().get("featureLevel", 0) >= 26 for cluster in clusters), "the levels rise")
 
 
 def main() -> None:
@@ -241,6 +297,9 @@ def main() -> None:
         await_level(a, b, c)
         former_clusters_are_fenced(a, b, c)
         a_namespace_that_has_left_can_be_settled(a, b, pg)
+    with Cluster(BUILD) as a, Cluster(BUILD) as b:
+        await_level(a, b)
+        restored_clusters_are_held_and_repaired(a, b)
 
 
 if __name__ == "__main__":

@@ -130,6 +130,7 @@ def restore_the_cluster(cluster, pg):
         page.run()
         page.run()
         page.repeat()
+        page.run()
     with Page("in-doubt.md", cluster, pg) as page:
         page.repeat()
         assert "in-doubt" in cluster.ctl("settings", "set", "presumeAbort:=true", "--reason", "too early").stderr

@@ -111,6 +111,7 @@ def transactions(c, url):
     page = c.postNamespaceExport(id=move).data["page"]
     c.postNamespaceImport(id=move, page=page, expect=(409,))
     c.postNamespaceMove(step="stay", id=move, **why)
+    c.postNamespaceConfirm(all=True, **why)
     c.getStatistics()
     c.getXaJtaXaStatistics()
     second_page(c.getAudit)

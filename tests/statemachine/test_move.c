@@ -11,6 +11,8 @@
 #include "common/codec/bytes.h"
 #include "sm_harness.h"
 #include "statemachine/move.h"
+#include "statemachine/move/page.h"
+#include "statemachine/restore_state.h"
 
 #define PAGES_MAX 500
 #define DAY_MS    (INT64_C(24) * 3600 * 1000)
@@ -485,16 +487,192 @@ static void the_copy_follows_every_change(void **state)
     free(payload);
 }
 
+/* ---- pages that have a correct checksum and wrong contents ---- */
+
+#define NESTED_SAGA                                                                                          \
+    "{'xid':'s','parent':'t','concurrent':true,'headers':{'a':'b'},'businessKey':'k',"                       \
+    "'steps':[{'branch':'x','headers':{'c':'d'}},{'after':[0]}]}"
+#define MESSAGE  "{'xid':'m','queryUrl':'http://x/q','orderingKey':'k','steps':[{'actionUrl':'http://x/1'}]}"
+#define WORKFLOW "{'xid':'w','name':'n'}"
+
+static void fill_namespace(void)
+{
+    OK(run(&a, COMMAND_TXN_BEGIN, "{'xid':'t','customData':1}"));
+    OK(run(&a, COMMAND_SAGA_SUBMIT, NESTED_SAGA));
+    OK(run(&a, COMMAND_TXN_COMMIT, "{'xid':'t'}"));
+    OK(run(&a, COMMAND_MESSAGE_PREPARE, MESSAGE));
+    OK(run(&a, COMMAND_TXN_ROLLBACK, "{'xid':'m'}"));
+    OK(run(&a, COMMAND_WORKFLOW_PREPARE, WORKFLOW));
+    OK(run(&a, COMMAND_WORKFLOW_STEP, "{'xid':'w','branch':'01','op':'action','status':'SUCCEEDED'}"));
+    OK(run(&a, COMMAND_WORKFLOW_END, "{'xid':'w','status':'SUCCEEDED','result':1}"));
+    OK(run_keyed(&a, "key", COMMAND_TOPIC_SUBSCRIBE, "{'topic':'t','url':'http://x/1'}"));
+    OK(run(&a, COMMAND_BUSINESS_PUT,
+           "{'businessType':'pay','mode':'SAGA','steps':[{}],'parameters':[{'name':'n','type':'integer'}]}"));
+    OK(run(&a, COMMAND_LAMPORT_TICK, "{'clock':'c'}"));
+    OK(run(&a, COMMAND_SEQUENCE_NEXT, "{'name':'invoices'}"));
+}
+
+/* Any result is right, since only an assertion is wrong. */
+static void use_namespace(struct sm_harness *h)
+{
+    static const uint32_t of_xid[] = {QUERY_TXN, QUERY_TXN_STATUS, QUERY_TXN_TREE};
+    static const uint32_t lists[] = {QUERY_TXN_LIST,   QUERY_TXN_COUNTS, QUERY_TOPICS,    QUERY_BUSINESS,
+                                     QUERY_STATISTICS, QUERY_NAMESPACE,  QUERY_NAMESPACES};
+    for (const char *xid = "tsmw"; *xid != 0; xid++) {
+        for (size_t i = 0; i < sizeof of_xid / sizeof of_xid[0]; i++)
+            (void)ask(h, of_xid[i], "{'xid':'%c'}", *xid);
+        (void)run(h, COMMAND_TXN_RESOLVE, "{'xid':'%c','branch':'x'}", *xid);
+        (void)run(h, COMMAND_TXN_COMMIT, "{'xid':'%c'}", *xid);
+        (void)run(h, COMMAND_TXN_ROLLBACK, "{'xid':'%c'}", *xid);
+    }
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
+        (void)ask(h, lists[i], "{}");
+    (void)run(h, COMMAND_SAGA_SUBMIT, NESTED_SAGA);
+    (void)run(h, COMMAND_MESSAGE_PREPARE, MESSAGE);
+    (void)run(h, COMMAND_WORKFLOW_PREPARE, WORKFLOW);
+    (void)run_keyed(h, "key", COMMAND_TOPIC_SUBSCRIBE, "{'topic':'t','url':'http://x/1'}");
+    (void)run(h, COMMAND_TOPIC_SUBSCRIBE, "{'topic':'t','url':'http://x/2'}");
+    (void)run(h, COMMAND_BUSINESS_EXECUTE, "{'businessType':'pay','businessData':{'n':1}}");
+    (void)run(h, COMMAND_LAMPORT_TICK, "{'clock':'c'}");
+    (void)run(h, COMMAND_SEQUENCE_NEXT, "{'name':'invoices'}");
+    sm_advance(h, 8 * DAY_MS);
+    for (int i = 0; i < 3; i++)
+        OK(run(h, COMMAND_TICK, "{}"));
+}
+
+/* Imports the page into a new target, after the leader's check has said the same as apply. */
+static bool accepts_page(struct assent_bytes page)
+{
+    struct codec_writer command;
+    const char *why;
+    sm_harness_close(&b);
+    start_cluster(&b, 0xb, 30 * DAY_MS * 1000, 0);
+    select_namespace("shop");
+    OK(take_step(&b, "arrive", ""));
+    remove_leftovers(&b);
+    codec_writer_init(&command);
+    page_encode(page, bytes_of("shop"), id, &command);
+    struct codec_arena arena;
+    codec_arena_init(&arena);
+    const struct assent_bytes text = codec_as_bytes(codec_parse(&arena, codec_written(&command)));
+    char *args;
+    assert_true(asprintf(&args, "{'id':%llu,'page':'%.*s'}", (unsigned long long)id, (int)text.size,
+                         (const char *)text.base) >= 0);
+    codec_arena_close(&arena);
+    const int admitted =
+        sm_check_import(sm_encode(&command, false, COMMAND_MOVE_IMPORT, &b.session, args), &why);
+    const int code = sm_run(&b, COMMAND_MOVE_IMPORT, args);
+    assert_true(admitted == ASSENT_OK || code != ASSENT_OK);
+    if (code != ASSENT_OK && strcmp(sm_detail(&b), PAGE_UNSOUND_MESSAGE) == 0)
+        assert_int_equal(admitted, ASSENT_INVALID);
+    codec_writer_close(&command);
+    free(args);
+    if (code == ASSENT_OK && take_step(&b, "open", "") == ASSENT_OK)
+        use_namespace(&b);
+    return code == ASSENT_OK;
+}
+
+static void no_page_stops_the_target(void **state)
+{
+    static const uint8_t flips[] = {0x01, 0x06, 0x80};
+    struct codec_arena arena;
+    void *memory = NULL;
+    uint32_t accepted = 0, refused = 0;
+    (void)state;
+    fill_namespace();
+    begin_move(&a, "");
+    OK(take_step(&a, "close", ""));
+    OK(take_step(&a, "seal", ""));
+    OK(ask(&a, QUERY_MOVE_EXPORT, "{'id':%llu}", (unsigned long long)id));
+    codec_arena_init(&arena);
+    const struct codec_node *records = codec_at(
+        page_decode(bytes_of(sm_text(&a, "page")), bytes_of("shop"), id, &arena, &memory), PAGE_RECORDS);
+    const struct assent_bytes last =
+        codec_as_bytes(codec_at(codec_at(records, codec_size(records) - 1), RECORD_VALUE));
+    uint8_t *bytes = memory;
+    const struct assent_bytes page = {bytes, (size_t)(last.base + last.size - bytes)};
+    assert_true(accepts_page(page));
+    for (size_t i = 0; i < page.size * sizeof flips; i++) {
+        bytes[i / sizeof flips] ^= flips[i % sizeof flips];
+        *(accepts_page(page) ? &accepted : &refused) += 1;
+        bytes[i / sizeof flips] ^= flips[i % sizeof flips];
+    }
+    print_message("%u pages accepted, %u refused\n", accepted, refused);
+    assert_true(accepted > 500 && refused > 500);
+    codec_arena_close(&arena);
+    free(memory);
+}
+
+/* ---- restores ---- */
+
+/* The present state stands for the backup. */
+static void restore_cluster(struct sm_harness *h, uint64_t holds)
+{
+    sm_reincarnate(h);
+    OK(run(h, COMMAND_FEATURE_LEVEL, "{'level':%u,'draw':77,'cluster':2,'incarnation':%llu}", LEVEL_NEWEST,
+           (unsigned long long)(2 | holds)));
+    OK(run(h, COMMAND_TICK, "{}"));
+}
+
+static void a_held_namespace_waits_for_its_confirmation(void **state)
+{
+    (void)state;
+    OK(submit_saga(&a, "order-1"));
+    restore_cluster(&a, SM_HOLD_NAMESPACES);
+    assert_int_equal(submit_saga(&a, "order-2"), ASSENT_NAMESPACE_CLOSED);
+    assert_int_equal(run(&a, COMMAND_LAMPORT_TICK, "{'clock':'c'}"), ASSENT_NAMESPACE_CLOSED);
+    assert_int_equal(ask(&a, QUERY_TXN_STATUS, "{'xid':'order-2'}"), ASSENT_NAMESPACE_CLOSED);
+    assert_true(sm_withholds_messages(a.sm, bytes_of("shop")));
+    OK(ask(&a, QUERY_TXN, "{'xid':'order-1'}"));
+    OK(ask(&a, QUERY_NAMESPACES, "{}"));
+    assert_true(sm_bool(&a, "namespaces.0.held"));
+    OK(run(&a, COMMAND_NAMESPACE_CONFIRM, "{}"));
+    assert_true(sm_bool(&a, "othersHeld"));
+    assert_false(sm_withholds_messages(a.sm, bytes_of("shop")));
+    sm_reincarnate(&a);
+    OK(submit_saga(&a, "order-2"));
+    select_namespace("unknown-to-the-backup");
+    assert_int_equal(submit_saga(&a, "order-1"), ASSENT_NAMESPACE_CLOSED);
+    OK(run(&a, COMMAND_NAMESPACE_CONFIRM, "{'all':true}"));
+    assert_false(sm_has_namespace_hold(a.sm));
+    OK(submit_saga(&a, "order-1"));
+}
+
+static void a_restored_source_keeps_new_work_until_it_is_discarded(void **state)
+{
+    (void)state;
+    OK(run(&a, COMMAND_MESSAGE_SUBMIT, "{'xid':'m','steps':[{'actionUrl':'http://x/1'}]}"));
+    restore_cluster(&a, 0);
+    OK(ask(&a, QUERY_MOVE, "{}"));
+    assert_int_equal(sm_uint(&a, "acceptedSinceUs"), 0);
+    OK(submit_saga(&a, "order-1"));
+    id = origin = 5;
+    assert_int_equal(take_step(&a, "retire", ",'force':true"), ASSENT_CONFLICT);
+    OK(take_step(&a, "retire", ",'force':true,'discard':true"));
+    assert_true(sm_withholds_messages(a.sm, bytes_of("shop")));
+    remove_leftovers(&a);
+    assert_int_equal(sm_next_work_us(a.sm), INT64_MAX);
+    OK(ask(&a, QUERY_TXN, "{'xid':'m','archive':true}"));
+    assert_string_equal(sm_text(&a, "status"), "STOPPED");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(repetitions_get_their_results), TEST(only_one_cluster_serves),
-        TEST(an_abandoned_move_never_opens), TEST(a_namespace_in_use_is_not_overwritten),
-        TEST(damaged_pages_are_refused),     TEST(numbers_never_repeat),
-        TEST(each_branch_has_one_owner),     TEST(large_rows_take_several_pages),
+        TEST(repetitions_get_their_results),
+        TEST(only_one_cluster_serves),
+        TEST(an_abandoned_move_never_opens),
+        TEST(a_namespace_in_use_is_not_overwritten),
+        TEST(damaged_pages_are_refused),
+        TEST(numbers_never_repeat),
+        TEST(each_branch_has_one_owner),
+        TEST(large_rows_take_several_pages),
         TEST(the_copy_follows_every_change),
+        TEST(no_page_stops_the_target),
+        TEST(a_held_namespace_waits_for_its_confirmation),
+        TEST(a_restored_source_keeps_new_work_until_it_is_discarded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -75,6 +75,10 @@ static void check_namespace(struct check *c)
     else if (!returns && (mover_get_number(target->state, "transactions") > 0 ||
                           json_is_true(json_object_get(target->state, "configured"))))
         ADD(c->problems, "the target has transactions, business types or topics in a namespace of this name");
+    if (json_is_true(json_object_get(source->state, "held")) ||
+        json_is_true(json_object_get(target->state, "held")))
+        ADD(c->problems, "the %s keeps the namespace closed after a restore ('namespace confirm')",
+            json_is_true(json_object_get(source->state, "held")) ? source->name : target->name);
     if (mover_get_number(summary, "suspended") > 0)
         ADD(c->problems,
             "an operator must resolve %lld suspended transaction%s ('txn list status=SUSPENDED')",
@@ -155,10 +159,56 @@ static void ask_resource(const struct side *side, const char *method, const char
     mover_try(&ctl, method, path, NULL, a);
 }
 
-static void check_resource(struct check *c, const char *name, const char *kind)
+/* Are all servers of one list in the other? */
+static bool lists_servers(const char *list, const char *wanted)
 {
+    bool found = true;
+    for (struct assent_bytes rest = bytes_of(wanted); found && rest.size > 0;) {
+        const struct assent_bytes server = bytes_take_to(&rest, ',');
+        found = false;
+        for (struct assent_bytes others = bytes_of(list); !found && others.size > 0;)
+            found = bytes_equal(server, bytes_take_to(&others, ','));
+    }
+    return found;
+}
+
+/* A broker has no identity, and a copy of a database has that of the original.  So only equal settings show
+ * that two resources lead to the same thing, and only the operator knows whether others do. */
+static void compare_destinations(struct check *c, const json_t *source, const json_t *target, bool is_copy)
+{
+    static const char *const fields[] = {"address", "virtualHost", "database"};
+    const char *name = mover_get_text(source, "resource");
+    if (json_object_get(c->m->same, name) != NULL)
+        return;
+    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
+        const char *ours = mover_get_text(source, fields[i]), *theirs = mover_get_text(target, fields[i]);
+        if (strcmp(ours, theirs) == 0 ||
+            (i == 0 && lists_servers(ours, theirs) && lists_servers(theirs, ours)))
+            continue;
+        ADD(c->problems,
+            "resource %s has the %s '%s' at the source, and '%s' at the target. If both lead to the same "
+            "thing, and not to a copy, add --same %s",
+            name, fields[i], ours, theirs, name);
+        return;
+    }
+    if (is_copy)
+        ADD(c->problems,
+            "resource %s leads to a copy of its database at the target. If the original is out of use, add "
+            "--same %s",
+            name, name);
+}
+
+static bool has_other_location(const json_t *source, const json_t *target)
+{
+    return mover_get_text(source, "location")[0] != '\0' && mover_get_text(target, "location")[0] != '\0' &&
+           !has_same_member(source, target, "location");
+}
+
+static void check_resource(struct check *c, const json_t *resource, const json_t *other)
+{
+    const char *name = mover_get_text(resource, "resource");
     struct answer source, target;
-    if (strcmp(kind, "application") == 0)
+    if (strcmp(mover_get_text(resource, "kind"), "application") == 0)
         return;
     ask_resource(&c->m->target, "POST", name, "test", &target);
     const bool works = target.code == EXIT_DONE;
@@ -183,6 +233,8 @@ static void check_resource(struct check *c, const char *name, const char *kind)
         ADD(c->problems, "the target has not identified the database of resource %s", name);
     else if (is_identified && !has_same_member(source.data, target.data, "identity"))
         ADD(c->problems, "resource %s leads to another database at the target", name);
+    else
+        compare_destinations(c, resource, other, has_other_location(source.data, target.data));
     api_close(&source);
     api_close(&target);
 }
@@ -206,7 +258,7 @@ static void check_resources(struct check *c, const char *archive)
         else if (is_missing)
             ADD_OMISSIBLE(c, "the target lacks the %s resource %s", kind, name);
         else
-            check_resource(c, name, kind);
+            check_resource(c, resource, other);
     }
     json_decref(present);
     json_decref(wanted);
@@ -301,7 +353,8 @@ void move_check_sequences(struct mover *m, json_t *problems, json_t *notes)
     {
         if (json_object_get(attached, name) == NULL && !has_sequence(m, &m->source, name))
             ADD(problems, "the source has no sequence %s", name);
-        else if (json_object_get(json_object_get(m->target.state, "sequences"), name) == NULL &&
+        else if (!m->repairs &&
+                 json_object_get(json_object_get(m->target.state, "sequences"), name) == NULL &&
                  has_sequence(m, &m->target, name))
             ADD(problems, "the target has a sequence %s of its own", name);
     }
@@ -320,7 +373,8 @@ void move_check_clusters(struct mover *m, json_t *problems, json_t *notes)
                       mover_send(m, &m->target, "GET", "/cluster", NULL)};
     json_t *archive = mover_send(m, &m->source, "GET", "/archive", NULL);
     check_versions(&c);
-    check_namespace(&c);
+    if (!m->repairs)
+        check_namespace(&c);
     check_nodes(&c);
     check_resources(&c, mover_get_text(archive, "resource"));
     check_identities(&c);

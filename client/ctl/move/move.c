@@ -48,11 +48,8 @@ static enum exit_code parse_option(struct mover *m, struct target_options *to, i
     const struct {
         const char *name;
         bool *flag;
-    } flags[] = {{"--follow", &m->follow},
-                 {"--no-follow", &m->no_follow},
-                 {"--dry-run", &m->dry_run},
-                 {"--abandon", &m->abandon},
-                 {"--force", &m->force}};
+    } flags[] = {{"--follow", &m->follow},   {"--no-follow", &m->no_follow}, {"--dry-run", &m->dry_run},
+                 {"--abandon", &m->abandon}, {"--force", &m->force},         {"--discard", &m->discard}};
     const struct {
         const char *name, **value;
     } texts[] = {{"--to", &to->endpoints},
@@ -77,6 +74,8 @@ static enum exit_code parse_option(struct mover *m, struct target_options *to, i
         return add_names(m->sequences, value);
     if ((value = ctl_option(argc, argv, at, "--without")) != NULL)
         return add_names(m->without, value);
+    if ((value = ctl_option(argc, argv, at, "--same")) != NULL)
+        return add_names(m->same, value);
     if ((value = ctl_option(argc, argv, at, "--wait")) != NULL)
         return parse_wait(m, value);
     if ((value = ctl_option(argc, argv, at, "--by")) != NULL)
@@ -116,6 +115,8 @@ static enum exit_code parse_arguments(struct mover *m, int argc, char **argv)
         return usage_error("'namespace move' needs a namespace ('' for the default one) and --to ENDPOINTS");
     if (m->dry_run && m->abandon)
         return usage_error("--abandon has no dry run");
+    if (m->discard && (!m->force || m->abandon))
+        return usage_error("--discard needs --force, and excludes --abandon");
     if (m->announce != NULL && !are_urls(m->announce))
         return usage_error("--announce takes URLs such as https://a.example:8080, separated by commas");
     if (target->cluster_identity != NULL && !cluster_is_valid_identity(target->cluster_identity))
@@ -140,6 +141,7 @@ enum exit_code move_run(const struct ctl *ctl, int argc, char **argv)
                                          .key_file = ctl->key_file}},
                       .sequences = json_object(),
                       .without = json_object(),
+                      .same = json_object(),
                       .record = json_object(),
                       .wait_ms = WAIT_MS_DEFAULT};
     m.source.ctl.token = token;
@@ -154,6 +156,7 @@ enum exit_code move_run(const struct ctl *ctl, int argc, char **argv)
     json_decref(m.target.state);
     json_decref(m.sequences);
     json_decref(m.without);
+    json_decref(m.same);
     json_decref(m.record);
     free(token);
     return m.code;

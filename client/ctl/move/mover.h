@@ -15,11 +15,13 @@ struct mover {
     const char *announce; /* the target's endpoints for clients; NULL: those of --to */
     json_t *sequences;    /* name -> 0 */
     json_t *without; /* name -> 0: resources, identities and URL prefixes that the namespace does not need */
+    json_t *same;    /* name -> 0: resources that lead to the same thing, although their settings differ */
     json_t *record;  /* `by` and `reason` */
     uint64_t wait_ms;
     json_int_t page_bytes, lag_ms; /* of the latest page */
     bool could_omit;               /* --without would remove a problem */
-    bool follow, no_follow, dry_run, abandon, force;
+    bool follow, no_follow, dry_run, abandon, force, discard;
+    bool repairs; /* the namespace goes to a restored target once more */
     /* After the first failure, which has been reported, no request is sent. */
     enum exit_code code;
 };

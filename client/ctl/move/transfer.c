@@ -209,12 +209,12 @@ static void copy_history(struct mover *m)
     }
 }
 
-static void list_obstacles(struct mover *m, const char *filter)
+static void list_obstacles(struct mover *m, const struct side *side, const char *filter)
 {
     char path[256];
     (void)snprintf(path, sizeof path, "/transactions?order=oldest&archive=false&limit=%d&%s", LISTED_MAX,
                    filter);
-    json_t *page = mover_send(m, &m->source, "GET", path, NULL);
+    json_t *page = mover_send(m, side, "GET", path, NULL);
     if (m->source.ctl.json && json_array_size(json_object_get(page, "transactions")) > 0)
         show_json(page);
     else if (json_array_size(json_object_get(page, "transactions")) > 0)
@@ -241,8 +241,8 @@ static void seal_source(struct mover *m)
     if (m->code != EXIT_DONE || mover_has_status(&m->source, "SEALED"))
         return;
     take_step(m, &m->source, "reopen", NULL);
-    list_obstacles(m, "status=ACTIVE,RUNNING,PREPARING,COMMITTING,ROLLING_BACK,SUSPENDED");
-    list_obstacles(m, "outcome=HEURISTIC,UNVERIFIED");
+    list_obstacles(m, &m->source, "status=ACTIVE,RUNNING,PREPARING,COMMITTING,ROLLING_BACK,SUSPENDED");
+    list_obstacles(m, &m->source, "outcome=HEURISTIC,UNVERIFIED");
     mover_fail(
         m,
         "the move waits for %lld open transaction%s and %lld review%s, so the source serves the namespace "
@@ -289,42 +289,127 @@ static void report_result(const struct mover *m, int64_t closed_ms)
               is_set(&m->source, "follow")
                   ? "the libraries follow it; configure these endpoints in its clients"
                   : "give its clients these endpoints");
+    if (is_set(&m->target, "held"))
+        mover_say(m, "the target keeps it closed until you run 'assentctl namespace confirm' there");
     mover_say(m, "both clusters now use its databases: do not prune them with exclusive=true");
 }
 
-/* Has the namespace reached the target from the source, other than by the move that the source knows of? */
+/* ---- after a restore ---- */
+
+/* Has the namespace reached the target from the source, later than by any move that the source knows of? */
 static bool has_arrived_otherwise(const struct mover *m)
 {
     const json_t *former = json_object_get(m->target.state, "formerClusters");
-    const bool is_former = mover_has_text(former, json_object_get(m->source.state, "ownCluster"));
-    if (!is_former || !is_served(&m->target))
+    const json_int_t arrival = get_number(&m->target, "arrivalId");
+    if (!mover_has_text(former, json_object_get(m->source.state, "ownCluster")))
         return false;
-    return is_served(&m->source) || (mover_has_status(&m->source, "MOVED") &&
-                                     get_number(&m->source, "id") != get_number(&m->target, "arrivalId"));
+    if (is_served(&m->source))
+        return arrival > get_number(&m->source, "arrivalId");
+    return is_served(&m->target) && mover_has_status(&m->source, "MOVED") &&
+           arrival > get_number(&m->source, "id");
+}
+
+/* Has the source finished a move to the target that the target does not know of? */
+static bool has_target_forgotten(const struct mover *m)
+{
+    return mover_has_status(&m->source, "MOVED") && is_set(&m->source, "complete") &&
+           names_cluster(&m->source, "cluster", &m->target) &&
+           get_number(&m->target, "arrivalId") < get_number(&m->source, "id");
+}
+
+/* The cluster checks that too, but a dry run takes no step. */
+static void check_new_work(struct mover *m, const struct side *restored)
+{
+    const json_int_t since_us = get_number(restored, "acceptedSinceUs");
+    char filter[64];
+    if (m->code != EXIT_DONE || since_us == 0 || m->discard || !is_served(restored))
+        return;
+    (void)snprintf(filter, sizeof filter, "fromUs=%lld", since_us);
+    list_obstacles(m, restored, filter);
+    mover_fail(
+        m,
+        "since its restore, the %s has begun transactions or issued numbers in the namespace. They may "
+        "repeat those of the other cluster. Stop its clients and check that work, then give it up with "
+        "--discard.",
+        restored->name);
+}
+
+/* Takes `fields`.  The side names the other cluster from now on, and stops its open messages. */
+static void retire_by_force(struct mover *m, struct side *side, const struct side *other, const char *id_key,
+                            json_t *fields)
+{
+    (void)json_object_update(json_object_get(fields, "sequences"),
+                             json_object_get(other->state, "sequences"));
+    (void)json_object_update_new(fields, json_pack("{sbsIsI}", "force", true, "id", get_number(other, id_key),
+                                                   "origin", get_number(other, "origin")));
+    if (m->discard)
+        (void)json_object_set_new(fields, "discard", json_true());
+    take_step(m, side, "retire", fields);
 }
 
 /* The namespace has moved on since, or the source was restored from a backup that predates the move.  Only
  * sequences can still come from there. */
 static void redirect_source(struct mover *m)
 {
+    if (!is_served(&m->target))
+        mover_fail(m, "the namespace has left the target since, for cluster %s: name that one with --to",
+                   mover_get_text(m->target.state, "cluster"));
     if (is_served(&m->source) && !m->force)
         mover_fail(
             m, "the namespace has moved to the target, but the source serves it again, as after the restore "
                "of an older backup. With --force the source refuses it, and copies nothing.");
-    if (m->code != EXIT_DONE || !pass_checks(m, false) || m->dry_run)
+    check_new_work(m, &m->source);
+    if (m->code != EXIT_DONE || !pass_checks(m, false))
         return;
-    json_t *fields = describe_destination(m);
-    (void)json_object_update(json_object_get(fields, "sequences"),
-                             json_object_get(m->target.state, "sequences"));
-    (void)json_object_update_new(fields, json_pack("{sbsIsI}", "force", true, "id",
-                                                   get_number(&m->target, "arrivalId"), "origin",
-                                                   get_number(&m->target, "origin")));
-    take_step(m, &m->source, "retire", fields);
+    if (m->dry_run) {
+        mover_say(m, "the source can be pointed at the target");
+        return;
+    }
+    retire_by_force(m, &m->source, &m->target, "arrivalId", describe_destination(m));
     open_target(m);
     remove_leftovers(m, &m->source);
     if (m->code == EXIT_DONE)
         report_result(m, 0);
 }
+
+/* The target gives up what its backup had of the namespace, and the source begins a new move from SEALED.
+ * False: that move has not begun. */
+static bool restart_move(struct mover *m)
+{
+    m->repairs = true;
+    if (!m->force)
+        mover_fail(m,
+                   "the namespace has moved to the target, but the target has forgotten that, as after the "
+                   "restore of an older backup. With --force it gets the source's copy again.");
+    check_new_work(m, &m->target);
+    if (m->code != EXIT_DONE || !pass_checks(m, true))
+        return false;
+    move_copy_limits(m);
+    if (m->dry_run) {
+        mover_say(m, "the target can get the source's copy, with %lld transaction%s",
+                  COUNTED(get_number(&m->source, "transactions")));
+        return false;
+    }
+    if (!mover_has_status(&m->target, "ARRIVING")) {
+        json_t *fields = describe_cluster(m, &m->source, NULL);
+        (void)json_object_update_new(fields, json_pack("{s{}sb}", "sequences", "follow", false));
+        retire_by_force(m, &m->target, &m->source, "id", fields);
+        remove_leftovers(m, &m->target);
+    }
+    if (get_number(&m->target, "unfinished") > 0)
+        mover_fail(
+            m,
+            "the target has %lld unfinished transaction%s in the namespace. Settle there what 'txn list "
+            "outcome=IN_DOUBT' lists, let the others end, and repeat the command.",
+            COUNTED(get_number(&m->target, "unfinished")));
+    take_step(m, &m->source, "seal", json_pack("{sb}", "force", true));
+    if (m->code == EXIT_DONE)
+        mover_say(m, "the target gets the source's copy again. It lacks the work since the move, and its "
+                     "sequences get a gap. Create its business types and topics again.");
+    return m->code == EXIT_DONE;
+}
+
+/* ---- the whole move ---- */
 
 /* False: this is no move from the source to the target, nor can one begin. */
 static bool check_course(struct mover *m)
@@ -371,7 +456,8 @@ void move_transfer_namespace(struct mover *m)
         redirect_source(m);
         return;
     }
-    if (!check_course(m) || !pass_checks(m, is_served(&m->source)))
+    const bool is_forgotten = m->code == EXIT_DONE && has_target_forgotten(m);
+    if (is_forgotten ? !restart_move(m) : !check_course(m) || !pass_checks(m, is_served(&m->source)))
         return;
     if (is_served(&m->source))
         move_copy_limits(m);

@@ -9,7 +9,8 @@
 #define MOVE_COMMANDS(X) \
     /* a full cluster must be able to give a namespace away */ \
     X(COMMAND_MOVE_STEP, 117, move_step, FOR_ALL(ADMIN), 17, EFFECT_FREES) \
-    X(COMMAND_MOVE_IMPORT, 118, move_import, FOR_ALL(ADMIN), 17, EFFECT_BEGINS)
+    X(COMMAND_MOVE_IMPORT, 118, move_import, FOR_ALL(ADMIN), 17, EFFECT_BEGINS) \
+    X(COMMAND_NAMESPACE_CONFIRM, 119, namespace_confirm, FOR_ALL(OPERATOR), 26, EFFECT_FREES)
 
 #define MOVE_QUERIES(X) \
     X(QUERY_MOVE, 117, move, FOR(VIEWER)) \
@@ -39,8 +40,10 @@ enum {
     MOVE_STEP_SEQUENCES, /* name -> last number, which only `open` reads */
     MOVE_STEP_CLOSE_MS,
     MOVE_STEP_FORCE,
-    MOVE_STEP_BY
+    MOVE_STEP_BY,
+    MOVE_STEP_DISCARD = MOVE_STEP_BY + 2
 };
+enum { NAMESPACE_CONFIRM_ALL, NAMESPACE_CONFIRM_BY };
 enum { MOVE_IMPORT_ID, MOVE_IMPORT_PAGE };
 enum { QUERY_MOVE_EXPORT_ID, QUERY_MOVE_EXPORT_AFTER, QUERY_MOVE_EXPORT_BYTES };
 

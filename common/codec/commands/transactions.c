@@ -268,6 +268,7 @@ static const struct field txn_resolve_fields[] = {
     [TXN_RESOLVE_PREPARED_ID] = TEXT("preparedId", FIELD_NAME, 256),
     [TXN_RESOLVE_XID] = XID("xid", 0),
     [TXN_RESOLVE_BRANCH] = NAME("branch", 0),
+    [TXN_RESOLVE_PREDATES_RESTORE] = BOOL("predatesRestore", SINCE(LEVEL_FORGOTTEN)),
     END,
 };
 static const struct field imported_fields[] = {

@@ -113,9 +113,10 @@ static void put_warnings(struct node *node, const struct raftlog_status *s, enum
                                         "the state is overfull: only deletions are accepted"};
     struct archive_health archive = {.enabled = false};
     (void)archive_read_health(node, &archive);
-    bool is_sealed = false;
+    bool is_sealed = false, has_hold = false;
     if (node_sm_enter(node)) {
         is_sealed = sm_has_sealed_namespace(node->sm);
+        has_hold = sm_has_namespace_hold(node->sm);
         node_sm_leave(node);
     }
     const bool below_minimum = s->free_bytes >> 20 < node->config->min_free_mb;
@@ -125,6 +126,7 @@ static void put_warnings(struct node *node, const struct raftlog_status *s, enum
         node->seal_watch.missing_key != 0 ? "an encryption key of the restored backup is missing" : NULL,
         counters == SM_COUNTERS_STALE ? "sequences and clocks may repeat: run 'clock advance'" : NULL,
         counters == SM_COUNTERS_HELD ? "sequences and clocks are held: run 'clock advance'" : NULL,
+        has_hold ? "namespaces are closed after a restore: run 'namespace confirm'" : NULL,
         is_sealed ? "a namespace is sealed: finish or abandon 'namespace move'" : NULL,
         s->disk_stalled_ms > 0 ? DISK_STALLED : NULL,
         s->no_space && below_minimum ? "the disk has less free space than min-free-mb" : NULL,
@@ -188,6 +190,7 @@ static void cluster(struct node *node, struct text *t)
     enum sm_counters counters = SM_COUNTERS_CURRENT;
     if (node_sm_enter(node)) {
         counters = sm_load_counter_status(node->sm);
+        text_cstr(t, sm_has_namespace_hold(node->sm) ? ",\"namespacesHeld\":true" : "");
         text_printf(t, ",\"digest\":\"%016llx\"", (unsigned long long)sm_digest(node->sm));
         node_sm_leave(node);
     }

@@ -167,13 +167,15 @@ SHAPE(ordering_key, "OrderingKey", TEXT("orderingKey"), UINT("messageCount"), BO
       MAYBE(NAMES, "xids"));
 SHAPE(ordering_keys, "OrderingKeyPage", LIST("keys", ordering_key), NEXT);
 SHAPE(summary, "NamespaceSummary", TEXT("namespace"), UINT("total"), UINT("unfinished"), UINT("suspended"),
-      UINT("failing"), UINT("callsPending"), BOOL("complete"), COUNTS("outcomes"));
+      UINT("failing"), UINT("callsPending"), BOOL("complete"), MAYBE(BOOL, "held"), COUNTS("outcomes"));
+SHAPE(confirmed, "NamespaceConfirmed", BOOL("othersHeld"));
 SHAPE(move, "NamespaceMove", TEXT("namespace"), WORD("status", WORDS_MOVE_STATUS), TEXT("cluster"),
       TEXT("endpoints"), TEXT("nativeEndpoints"), BOOL("follow"), MAYBE(TEXT, "ownCluster"),
       MAYBE(UINT, "id"), MAYBE(UINT, "origin"), MAYBE(UINT, "arrivalId"), MAYBE(NAMES, "formerClusters"),
       MAYBE(UINT, "transactions"), MAYBE(UINT, "unfinished"), MAYBE(UINT, "flagged"),
       MAYBE(BOOL, "configured"), MAYBE(COUNTS, "sequences"), MAYBE(NAMES, "outboxes"), MAYBE(TEXT, "cursor"),
-      MAYBE(BOOL, "complete"), MAYBE(BOOL, "hasLeftovers"), MAYBE(TIME, "nowUs"));
+      MAYBE(BOOL, "complete"), MAYBE(BOOL, "hasLeftovers"), MAYBE(TIME, "nowUs"), MAYBE(BOOL, "held"),
+      MAYBE(TIME, "acceptedSinceUs"));
 SHAPE(move_page, "NamespaceExport", UINT("lagMs"), BOOL("caughtUp"), TEXT("page"));
 SHAPE(preflight, "Preflight", UINT("node"), UINT("diskFreeBytes"), {"encryption", ANSWER_TEXTS},
       {"signing", ANSWER_TEXTS});
@@ -380,8 +382,8 @@ SHAPE(cluster, "Cluster", TEXT("clusterId"), TEXT("clusterName"), MAYBE(TEXT, "c
       UINT("index"), UINT("commitIndex"), UINT("appliedIndex"), UINT("snapshotIndex"), BOOL("ready"),
       MAYBE(TEXT, "digest"), UINT("stateBytes"), UINT("stateLimitBytes"), {"warnings", ANSWER_NAMES},
       MAYBE(TEXT, "dtmNamespace"), MAYBE(TEXT, "restoredDigest"), MAYBE(BOOL, "lacksKeys"),
-      MAYBE(BOOL, "staleCounters"), BOOL("insecure"), BOOL("exposed"), UINT("featureLevel"),
-      LIST("nodes", cluster_node));
+      MAYBE(BOOL, "staleCounters"), MAYBE(BOOL, "namespacesHeld"), BOOL("insecure"), BOOL("exposed"),
+      UINT("featureLevel"), LIST("nodes", cluster_node));
 SHAPE(resource_use, "Utilization", WORD("resource", BOTTLENECK_NAMES), UINT("usedPercent"),
       UINT("busyPercent"));
 SHAPE(namespace_share, "NamespaceShare", TEXT("namespace"), UINT("commandsPerSecond"), UINT("sharePercent"));
@@ -497,6 +499,8 @@ const struct route routes[] = {
      "Get the status of the namespace's move, and the cluster that it has moved to."},
     {"POST", "/namespace/move", ROUTE_COMMAND, COMMAND_MOVE_STEP, &move,
      "Take one step of the namespace's move, for assentctl."},
+    {"POST", "/namespace/confirm", ROUTE_COMMAND, COMMAND_NAMESPACE_CONFIRM, &confirmed,
+     "Open the namespace, or all of them, after a restore with --hold-namespaces."},
     {"POST", "/namespace/export", ROUTE_QUERY, QUERY_MOVE_EXPORT, &move_page,
      "Read a page of a leaving namespace, for assentctl."},
     {"POST", "/namespace/import", ROUTE_COMMAND, COMMAND_MOVE_IMPORT, &move,

@@ -803,6 +803,7 @@ export const en = {
     "warning.archive.gap": "the archive has lost records",
     "warning.etcd": "etcd lists another coordinator under the same key",
     "warning.isolated": "this cluster is an isolated copy: it contacts no participant or database",
+    "warning.namespacesHeld": "namespaces are closed after a restore: run 'namespace confirm'",
     "warning.sealed": "a namespace is sealed: finish or abandon 'namespace move'",
     "warning.nacos": "Nacos lists another coordinator under the same service name",
     "warning.insecure": "no authentication: --insecure on an address that other machines can reach",

@@ -786,6 +786,7 @@ export const zh = {
     "warning.archive.gap": "归档丢失了记录",
     "warning.etcd": "etcd 中同一键下还有另一个协调器",
     "warning.isolated": "此集群是隔离的副本：不会联系任何参与者或数据库",
+    "warning.namespacesHeld": "恢复后命名空间处于关闭状态：请运行 'namespace confirm'",
     "warning.sealed": "有命名空间已封存：请完成或放弃 'namespace move'",
     "warning.nacos": "Nacos 中同一服务名下还有另一个协调器",
     "warning.insecure": "未启用身份验证：在其他机器可访问的地址上使用了 --insecure",

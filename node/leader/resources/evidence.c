@@ -559,7 +559,8 @@ void evidence_summarize(struct resource_call *call, struct node *node, const str
     e->summary = summary;
     e->nested = subject->nested;
     e->around = subject->around;
-    e->created_us = 0;
+    if (subject->nested || sm_level(node->sm) < LEVEL_FORGOTTEN)
+        e->created_us = 0;
     e->asks_sender = true;
     e->searches = e->searches && subject->restored;
     copy_text(e->only_branch, sizeof e->only_branch, subject->branch);

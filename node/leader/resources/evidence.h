@@ -20,7 +20,7 @@ struct evidence_summary {
     char detail[EVIDENCE_DETAIL_BYTES_MAX + 1];
 };
 
-/* The same for a decision, without the archive: adds the subject's evidence to `summary`, which must outlive
+/* The same for a decision: adds the subject's evidence to `summary`, which must outlive
  * `cb`.  What is not read by the loop time `until_ms` counts as unreadable. */
 void evidence_summarize(struct resource_call *call, struct node *node, const struct sm_subject *subject,
                         uint64_t until_ms, struct evidence_summary *summary, resource_call_cb cb);

@@ -104,7 +104,7 @@ struct business business_decode(struct assent_bytes value)
     b.description = row_take_bytes(&value);
     b.arguments = row_take_bytes(&value);
     b.parameters = value.size > 0 ? row_take_bytes(&value) : value;
-    assert(b.mode < TXN_MODE_NR && kinds[b.mode].apply != NULL);
+    row_require(b.mode < TXN_MODE_NR && kinds[b.mode].apply != NULL);
     return b;
 }
 
@@ -226,6 +226,46 @@ static void begin_inner(struct apply *a, struct codec_writer *w, uint32_t type, 
 {
     struct command_session session = {.kind = SESSION_NONE, .ns = a->command->session.ns};
     command_begin(w, type, &session, n);
+}
+
+static bool is_command(struct codec_arena *arena, const struct codec_writer *w)
+{
+    struct command command;
+    char why[256];
+    return command_decode_committed(arena, codec_written(w), &command, why, sizeof why) == ASSENT_OK;
+}
+
+bool business_fits_schema(const struct business *b)
+{
+    const struct command_session session = {.kind = SESSION_NONE};
+    struct codec_arena arena;
+    struct codec_writer w;
+    char why[256];
+    codec_arena_init(&arena);
+    codec_writer_init(&w);
+    const struct codec_node *arguments = codec_parse(&arena, b->arguments);
+    bool fits = codec_kind(arguments) == CODEC_LIST && codec_size(arguments) <= arguments_of(&kinds[b->mode]);
+    if (fits) {
+        command_begin(&w, kinds[b->mode].command, &session, codec_size(arguments));
+        for (uint32_t i = 0; i < codec_size(arguments); i++)
+            business_put_node(&w, codec_at(arguments, i));
+        fits = is_command(&arena, &w);
+    }
+    if (fits && b->parameters.size > 0) {
+        codec_writer_reset(&w);
+        command_begin(&w, COMMAND_BUSINESS_PUT, &session, BUSINESS_PUT_PARAMETERS + 1);
+        for (uint32_t i = 0; i < BUSINESS_PUT_PARAMETERS; i++)
+            if (i == BUSINESS_PUT_TYPE || i == BUSINESS_PUT_MODE)
+                codec_cstr(&w, txn_mode_name(b->mode));
+            else
+                codec_nil(&w);
+        codec_raw(&w, b->parameters);
+        fits = is_command(&arena, &w) && codec_kind(codec_parse(&arena, b->parameters)) == CODEC_LIST &&
+               parameters_validate(codec_parse(&arena, b->parameters), why, sizeof why);
+    }
+    codec_writer_close(&w);
+    codec_arena_close(&arena);
+    return fits;
 }
 
 /* ---- put, remove ---- */

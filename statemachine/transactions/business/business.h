@@ -14,6 +14,8 @@ struct business {
 /* `type`: with its namespace. */
 struct store_key business_key(struct assent_bytes type);
 struct business business_decode(struct assent_bytes value);
+/* Of a row from another cluster: could BUSINESS_PUT have stored these arguments and parameters? */
+bool business_fits_schema(const struct business *b);
 /* Refuse with NOT_FOUND. */
 int business_not_found(struct apply *a, struct assent_bytes type);
 /* The fields of the mode's command, which name `arguments`. */

@@ -294,10 +294,8 @@ static int message_same(struct apply *a, struct assent_bytes xid, const struct t
         return ASSENT_OK;
     if (there->shrunk)
         return match_digest(a, xid, there, t, same);
-    if (there->callback) {
-        struct assent_bytes row = txn_row_get(a->txn, xid, TXN_ROW_CALLBACK);
-        url = row_take_bytes(&row);
-    }
+    if (there->callback)
+        url = txn_callback_load(a->txn, xid).url;
     *same = txn_head_same(a, xid, there, t, MESSAGE_OPTIONS) && there->delay_ms == t->delay_ms &&
             bytes_equal(url, outbox_find_query_url(a, buffer)) &&
             bytes_equal(there->ordering_key, t->ordering_key);

@@ -178,15 +178,26 @@ void ordering_note_restore(struct apply *a)
     store_put(a->txn, STORE_META, bytes_of(restored_key), key_bytes(&row));
 }
 
-void ordering_flag_restored(struct apply *a, struct assent_bytes xid, struct txn *t)
+void ordering_flag_restored(struct apply *a, struct assent_bytes xid, struct txn *t, bool is_row_gone)
 {
     struct assent_bytes row;
-    if (t->ordering_key.size == 0 || t->outcome != TXN_OUTCOME_NONE ||
-        !store_get(a->txn, STORE_META, bytes_of(restored_key), &row) ||
-        t->created_us > (int64_t)row_take_u64(&row) || txn_callback_load(a->txn, xid).row_resource.size > 0)
+    const bool has_key = t->ordering_key.size > 0;
+    if (t->mode != TXN_MODE_MESSAGE || (!has_key && a->level < LEVEL_FORGOTTEN) ||
+        t->outcome != TXN_OUTCOME_NONE || !store_get(a->txn, STORE_META, bytes_of(restored_key), &row) ||
+        t->created_us > (int64_t)row_take_u64(&row))
         return;
-    txn_flag(a, xid, t, TXN_OUTCOME_UNVERIFIED,
-             bytes_of("delivered after a restore, perhaps again and behind later messages of its key"));
+    if (is_row_gone && a->level >= LEVEL_FORGOTTEN)
+        txn_flag(a, xid, t, TXN_OUTCOME_UNVERIFIED,
+                 bytes_of("not delivered after a restore, because its row is gone: the lost cluster has "
+                          "delivered or stopped it"));
+    else if (!has_key)
+        txn_flag(
+            a, xid, t, TXN_OUTCOME_UNVERIFIED,
+            bytes_of(
+                "delivered after a restore, although the lost cluster may have delivered or stopped it"));
+    else if (txn_callback_load(a->txn, xid).row_resource.size == 0)
+        txn_flag(a, xid, t, TXN_OUTCOME_UNVERIFIED,
+                 bytes_of("delivered after a restore, perhaps again and behind later messages of its key"));
 }
 
 /* ---- views ---- */

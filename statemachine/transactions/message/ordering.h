@@ -6,9 +6,10 @@
  *
  * A key is blocked while its first message has failed, is suspended, or has been queried without a result.
  *
- * After a restore, the lost cluster may have delivered a message of the backup and later ones of its key.
- * Only a row of an outbox table can prove that (node/executor/executor_restored.c).  Any other message is
- * delivered again, and flagged.  A state from below LEVEL_RESTORED_ORDER keeps the released behaviour.
+ * After a restore, the lost cluster may have stopped a message of the backup, or have delivered it and later
+ * ones of its key.  Only a row that is still in its outbox table disproves that
+ * (node/executor/executor_restored.c).  Any other message is flagged.  A state from below
+ * LEVEL_RESTORED_ORDER keeps the released behaviour.
  *
  *   META       "ordering_restored"         -> the time of the latest restore
  *   TXN_INDEX  QUEUE ns 0 key 0 position   -> xid
@@ -32,8 +33,8 @@ bool ordering_start(struct apply *a, struct assent_bytes xid, struct txn *t);
 void ordering_follow(struct apply *a, struct assent_bytes xid, const struct txn *t);
 /* The first command of a restored or recovered cluster. */
 void ordering_note_restore(struct apply *a);
-/* After a successful delivery: flag a message that may have arrived behind later ones.  Saves it then. */
-void ordering_flag_restored(struct apply *a, struct assent_bytes xid, struct txn *t);
+/* After a successful delivery: flag a message that the lost cluster may have ended.  Saves it then. */
+void ordering_flag_restored(struct apply *a, struct assent_bytes xid, struct txn *t, bool is_row_gone);
 
 /* Copy the stored xid of the first message of its key, if that is another one. */
 bool ordering_find_blocker(struct store_txn *store, struct assent_bytes xid, const struct txn *t,

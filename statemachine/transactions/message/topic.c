@@ -11,7 +11,6 @@
 #include "statemachine/transactions/branch.h"
 #include "statemachine/transactions/message/broker.h"
 
-enum { TOPIC_FORMAT = 1 };
 #define LIST_LIMIT_DEFAULT 100u
 /* A page ends when it has this much, so that it fits a frame with the largest topic on top. */
 #define PAGE_BYTES_MAX (3u * 1024 * 1024)

@@ -13,6 +13,8 @@
 /* Subscribers of one topic: a change rewrites them all. */
 #define TOPIC_URLS_MAX 256
 
+enum { TOPIC_FORMAT = 1 };
+
 struct topic {
     uint64_t version;
     uint32_t n;

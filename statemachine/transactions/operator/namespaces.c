@@ -155,7 +155,8 @@ static void fill_summaries(const struct apply *a, struct summary *rows, uint32_t
 
 static void write_summary(struct store_txn *store, struct codec_writer *out, const struct summary *s)
 {
-    codec_map(out, 8);
+    const bool is_held = move_is_held(store, s->ns);
+    codec_map(out, 8u + is_held);
     codec_pair_text(out, "namespace", s->ns);
     codec_pair_uint(out, "total", s->total);
     codec_pair_uint(out, "unfinished", s->unfinished);
@@ -163,6 +164,8 @@ static void write_summary(struct store_txn *store, struct codec_writer *out, con
     codec_pair_uint(out, "failing", s->failing);
     codec_pair_uint(out, "callsPending", s->calls);
     codec_pair_bool(out, "complete", s->complete);
+    if (is_held)
+        codec_pair_bool(out, "held", true);
     codec_cstr(out, "outcomes");
     codec_map(out, TXN_OUTCOME_NR - 1);
     for (enum txn_outcome o = TXN_OUTCOME_UNVERIFIED; o < TXN_OUTCOME_NR; o++)

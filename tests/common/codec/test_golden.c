@@ -91,6 +91,7 @@ static const struct {
     {COMMAND_TXN_IMPORT, "{'source':'s','outcomes':[{'xid':'x','mode':'WORKFLOW','status':'COMMITTED',"
                          "'reason':'r','result':'v'}],'by':'ann','reason':'r'}"},
     {COMMAND_TXN_RESOLVE, "{'preparedId':'p','xid':'x','branch':'b'}"},
+    {COMMAND_TXN_RESOLVE, "{'preparedId':'p','xid':'x','branch':'b','predatesRestore':true}"},
     {COMMAND_TXN_FINISHED, "{'xid':'x'}"},
     {COMMAND_TXN_FINISHED, "{'xid':'x','branch':'b','outcome':'HEURISTIC','error':'e'}"},
     {COMMAND_TXN_ROLLBACK, "{'xid':'x','reason':'r'}"},
@@ -174,7 +175,9 @@ static const struct {
      "{'step':'leave','id':2,'origin':1,'cluster':'000000000000000b','endpoints':'http://b:1',"
      "'nativeEndpoints':'b:2','follow':true,'sequences':{'s':3},'closeMs':4,'force':true,"
      "'by':'ann','reason':'r'}"},
+    {COMMAND_MOVE_STEP, "{'step':'retire','discard':true}"},
     {COMMAND_MOVE_IMPORT, "{'id':2,'page':'AAAA'}"},
+    {COMMAND_NAMESPACE_CONFIRM, "{'all':true,'by':'ann','reason':'r'}"},
     {COMMAND_QUOTA_REMOVE, "{'by':'ann','reason':'r'}"},
     {COMMAND_CALL_LIMIT_REMOVE, "{'prefix':'http://h/a','by':'ann','reason':'r'}"},
     {COMMAND_ARCHIVE_PUT,

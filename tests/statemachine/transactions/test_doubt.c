@@ -641,6 +641,72 @@ static void a_decision_on_a_lost_transaction_leaves_an_outcome(void **state)
     }
 }
 
+static void restore_at_newest_level(struct sm_harness *h)
+{
+    sm_reincarnate(h);
+    name_cluster(h, LEVEL_FORGOTTEN, 2);
+    ok(h, COMMAND_TICK, "{}");
+}
+
+static void only_a_branch_that_has_followed_proves_a_decision(void **state)
+{
+    static const struct {
+        const char *xid, *decision;
+        unsigned found;
+        const char *outcome;
+    } rows[] = {
+        {"a", "commit", SM_FOUND_PREPARED, "UNVERIFIED"},
+        {"b", "rollback", SM_FOUND_PREPARED, "UNVERIFIED"},
+        {"c", "rollback", SM_FOUND_PREPARED | SM_FOUND_ABSENT, "UNVERIFIED"},
+        {"d", "commit", SM_FOUND_COMMITTED | SM_FOUND_ABSENT, "UNVERIFIED"},
+        {"e", "commit", SM_FOUND_COMMITTED | SM_FOUND_PREPARED, ""},
+        {"f", "rollback", SM_FOUND_ROLLED_BACK | SM_FOUND_PREPARED, ""},
+    };
+    struct sm_harness *h = *state;
+    char args[200];
+    name_cluster(h, LEVEL_FORGOTTEN, 1);
+    ok(h, COMMAND_RESOURCE_PUT,
+       "{'resource':'db','kind':'postgresql','address':'db:5432','database':'d','user':'u'}");
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
+        assert_int_equal(run_on(h, COMMAND_TXN_BEGIN, rows[i].xid,
+                                "'mode':'XA','branches':[{'branch':'b','resource':'db'}]"),
+                         ASSENT_OK);
+    restore_at_newest_level(h);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        snprintf(args, sizeof args,
+                 "{'xid':'%s','act':'settle','decision':'%s','evidence':[{'xid':'%s','found':%u}]," WHO "}",
+                 rows[i].xid, rows[i].decision, rows[i].xid, rows[i].found);
+        ok(h, COMMAND_TXN_ACT, args);
+        (void)answer_calls(h);
+        expect(h, rows[i].xid, rows[i].decision[0] == 'c' ? "COMMITTED" : "ROLLED_BACK", rows[i].outcome);
+    }
+}
+
+static void abort_is_not_presumed_for_a_branch_from_before_the_restore(void **state)
+{
+    struct sm_harness *h = *state;
+    name_cluster(h, LEVEL_FORGOTTEN, 1);
+    restore_at_newest_level(h);
+    ok(h, COMMAND_SETTINGS_PUT, "{'presumeAbort':true," WHO "}");
+    assert_string_equal(resolve(h, "new", "'branch':'a'"), "ROLLBACK");
+    assert_string_equal(resolve(h, "old", "'branch':'a','predatesRestore':true"), "OPERATOR");
+    expect(h, "old", "SUSPENDED", "IN_DOUBT");
+}
+
+/* An operator of the lost cluster may have stopped it. */
+static void a_restored_message_is_flagged(void **state)
+{
+    static const char steps[] = "'steps':[{'actionUrl':'http://p/a'}]";
+    struct sm_harness *h = *state;
+    name_cluster(h, LEVEL_FORGOTTEN, 1);
+    assert_int_equal(run_on(h, COMMAND_MESSAGE_SUBMIT, "old", steps), ASSENT_OK);
+    restore_at_newest_level(h);
+    assert_int_equal(run_on(h, COMMAND_MESSAGE_SUBMIT, "new", steps), ASSENT_OK);
+    (void)answer_calls(h);
+    expect(h, "old", "COMMITTED", "UNVERIFIED");
+    expect(h, "new", "COMMITTED", "");
+}
+
 static void a_stopped_commit_stays_while_a_database_waits(void **state)
 {
     struct sm_harness *h = *state;
@@ -686,6 +752,9 @@ int main(void)
         TEST(a_bulk_action_passes_over_nothing_that_lacks_evidence),
         TEST(a_parent_in_doubt_keeps_the_outcome_of_a_stopped_child),
         TEST(a_settled_root_answers_for_all_descendants),
+        TEST(only_a_branch_that_has_followed_proves_a_decision),
+        TEST(abort_is_not_presumed_for_a_branch_from_before_the_restore),
+        TEST(a_restored_message_is_flagged),
         TEST_LEVEL(no_operator_rolls_a_workflow_back),
         TEST_LEVEL(a_stopped_commit_stays_while_a_database_waits),
     };
