@@ -253,11 +253,13 @@ add_library(assent_node STATIC
     leader/orphans.c
     leader/outbox/batch.c
     leader/outbox/call.c
+    leader/outbox/floor.c
     leader/outbox/lookup.c
     leader/outbox/order.c
     leader/outbox/relay.c
     leader/outbox/removal.c
     leader/outbox/round.c
+    leader/outbox/search.c
     leader/resources/prepared_row.c
     leader/reads/read_gate.c
     leader/checks/repeat_check.c

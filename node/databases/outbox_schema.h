@@ -26,7 +26,10 @@
  *
  * Setting a search path would slow every commit too, so the two trigger functions qualify each name instead,
  * also those of operators.  Stamps are found by ctid, which takes no predicate lock in a serializable
- * transaction. */
+ * transaction.
+ *
+ * The triggers also fire under session_replication_role = replica.  A row that a restore or a replication
+ * copies has its position already, and its stamp is copied too, so the triggers leave both alone. */
 #define STAMPS "assent_stamps_{table}"
 
 #define POSTGRESQL_SCHEMA "(select relnamespace::regnamespace from pg_class where oid = '{table}'::regclass)"
@@ -40,9 +43,16 @@
 
 /* clang-format off */
 #define DEFINE_STAMP DEFINE_TRIGGER_FUNCTION("assent_stamp_{table}",                                         \
-    "    if new.ordering_key is not null then\n"                                                             \
-    "        insert into %1$s." STAMPS " values (new.position, pg_catalog.nextval(%2$L), 1, new.xid);\n"     \
-    "    end if;\n")
+    "    if new.ordering_key is null\n"                                                                      \
+    "        or new.created_at operator(pg_catalog.<) pg_catalog.transaction_timestamp() then\n"             \
+    "        return null;\n"                                                                                 \
+    "    elsif pg_catalog.current_setting('session_replication_role')\n"                                     \
+    "        operator(pg_catalog.=) 'replica' then\n"                                                        \
+    "        perform from pg_catalog.pg_stat_subscription\n"                                                 \
+    "            where pid operator(pg_catalog.=) pg_catalog.pg_backend_pid();\n"                            \
+    "        if found then return null; end if;\n"                                                           \
+    "    end if;\n"                                                                                          \
+    "    insert into %1$s." STAMPS " values (new.position, pg_catalog.nextval(%2$L), 1, new.xid);\n")
 
 #define DEFINE_RECHECK DEFINE_TRIGGER_FUNCTION("assent_recheck_{table}",                                     \
     "    if new.position operator(pg_catalog.<>) pg_catalog.pg_sequence_last_value(%2$L)\n"                  \
@@ -81,26 +91,94 @@
     "exists (select 1 from pg_trigger join pg_proc p on p.oid = tgfoid "                                     \
     "where tgrelid = '{table}'::regclass and tgname = 'assent_outbox_stamp' and prosrc ~ 'raise exception')"
 
-#define DEFINE_TRIGGERS                                                                                      \
-    "create table if not exists " STAMPS                                                                     \
-    " (inserted bigint constraint assent_inserted_{table} primary key, "                                     \
-    "position bigint, pass int, xid varchar(128) collate \"C\") " POSTGRESQL_OPTIONS                         \
-    "comment on table " STAMPS " is " COMMENT "; " DEFINE_STAMP DEFINE_RECHECK DEFINE_RESTAMP                \
+/* clang-format off */
+#define DEFINE_FUNCTIONS                                                                                     \
+    DEFINE_STAMP DEFINE_RECHECK DEFINE_RESTAMP                                                               \
     "revoke all on function assent_stamp_{table}, assent_recheck_{table}, assent_restamp_{table} "           \
-    "from public; drop trigger if exists assent_outbox_stamp on {table}; "                                   \
+    "from public; "
+
+#define DEFINE_TRIGGERS                                                                                      \
+    "if to_regclass('" STAMPS "') is null then "                                                             \
+    "create table " STAMPS " (inserted bigint constraint assent_inserted_{table} primary key, "              \
+    "position bigint, pass int, xid varchar(128) collate \"C\") " POSTGRESQL_OPTIONS                         \
+    "comment on table " STAMPS " is " COMMENT "; end if; " DEFINE_FUNCTIONS                                  \
+    "drop trigger if exists assent_outbox_stamp on {table}; "                                                \
     "drop trigger if exists assent_outbox_stamp on " STAMPS "; "                                             \
     "create constraint trigger assent_outbox_stamp after insert on {table} "                                 \
     "deferrable initially deferred for each row execute function assent_stamp_{table}(); "                   \
     "create constraint trigger assent_outbox_stamp after insert or update of pass on " STAMPS " "            \
-    "deferrable initially deferred for each row execute function assent_recheck_{table}(); "
+    "deferrable initially deferred for each row when (pg_trigger_depth() > 0) "                              \
+    "execute function assent_recheck_{table}(); "                                                            \
+    "alter table {table} enable always trigger assent_outbox_stamp; "                                        \
+    "alter table " STAMPS " enable always trigger assent_outbox_stamp; "
 
-/* A restore creates the triggers after it has loaded all tables.  Until then rows may lack their stamps. */
-#define POSTGRESQL_LACKS_TRIGGERS                                                                            \
-    "(select count(*) < 2 from pg_trigger where tgname = 'assent_outbox_stamp' "                             \
-    "and tgrelid in ('{table}'::regclass, to_regclass('" STAMPS "')))"
-#define POSTGRESQL_CHECK_TRIGGERS                                                                            \
-    "if " POSTGRESQL_LACKS_TRIGGERS " then raise exception '{table} lacks the triggers that order its "      \
-    "rows; unless it is being restored, `assentctl outbox claim` creates them'; end if; "
+/* ---- the health of a table on PostgreSQL ----
+ *
+ * The leader checks it whenever it reads rows for their order, and every claim repairs it.  What may be a
+ * restore under way is repaired only if the claim is forced ({#1}). */
+
+#define QUALIFIED                                                                                            \
+    "(select format('%I.%I', nspname, relname) from pg_class c join pg_namespace n on n.oid = relnamespace " \
+    "where c.oid = '{table}'::regclass)"
+
+/* Those of version 0.4 are 'O', and do not fire in the role replica. */
+#define HAS_TRIGGERS(enabled)                                                                                \
+    "(select count(*) = 2 from pg_trigger where tgname = 'assent_outbox_stamp' and " enabled                 \
+    " and tgrelid in ('{table}'::regclass, to_regclass('" STAMPS "')))"
+
+/* The functions have the former schema in their text. */
+#define RENAMED_ROW " where table_name ~ '[.]{table}$' and table_name <> " QUALIFIED
+#define IS_RENAMED  "exists (select 1 from " OWNERS RENAMED_ROW ")"
+
+/* NULL if the account may not read the sequence. */
+#define LAST_POSITION                                                                                        \
+    "(select case when has_sequence_privilege(name, 'select, usage') "                                       \
+    "then coalesce(pg_sequence_last_value(name), 0) end "                                                    \
+    "from pg_get_serial_sequence('{table}', 'position') name)"
+/* They have come from elsewhere, because PostgreSQL does not replicate sequences. */
+#define ROWS_AHEAD                                                                                           \
+    " from {table} where state in ('ready', 'held', 'parked', 'waiting', 'submitted') "                      \
+    "and position > " LAST_POSITION
+
+#define FAIL_IF(condition, problem)                                                                          \
+    "if " condition " then raise exception '{table} " problem                                                \
+    "; unless it is being restored, `assentctl outbox claim` repairs that'; end if; "
+#define CHECK_HEALTH                                                                                         \
+    FAIL_IF("not " HAS_TRIGGERS("(tgenabled = 'A' or tgenabled = 'O' and "                                   \
+                                "current_setting('session_replication_role') <> 'replica')"),                \
+            "lacks the triggers that order its rows")                                                        \
+    FAIL_IF(IS_RENAMED, "has triggers for another schema")                                                   \
+    FAIL_IF("exists (select 1" ROWS_AHEAD ")", "has rows that are ahead of its sequence")
+
+/* This locks the senders out, so working triggers are replaced only if that hardly waits. */
+#define REPAIR_TRIGGERS                                                                                      \
+    "if not " HAS_TRIGGERS("tgenabled = 'A'") " and ({#1} or " HAS_TRIGGERS("tgenabled <> 'D'") ") then "    \
+    "begin if not {#1} then set local lock_timeout = 100; end if; "                                          \
+    DEFINE_TRIGGERS "set local lock_timeout = 2000; "                                                        \
+    "exception when lock_not_available or deadlock_detected or insufficient_privilege then null; end; "      \
+    "end if; "
+
+#define REPAIR_FUNCTIONS                                                                                     \
+    "if " POSTGRESQL_IS_RETIRED " or " IS_RENAMED " then " DEFINE_FUNCTIONS                                  \
+    "update " OWNERS " set table_name = " QUALIFIED RENAMED_ROW "; end if; "
+
+/* The rows that senders have inserted since go behind the copied ones.  That cannot wait for an operator,
+ * because the sequence would catch up and hide the fault. */
+#define REPAIR_SEQUENCE                                                                                      \
+    "declare copied timestamptz := (select max(created_at)" ROWS_AHEAD "); top bigint; begin "               \
+    "if copied is not null and ({#1} or exists (select 1 from {table} where created_at > copied)) then "     \
+    "lock table {table} in share row exclusive mode; "                                                       \
+    "top := greatest((select max(position) from {table}), (select max(position) from " STAMPS ")); "         \
+    "update " STAMPS " set inserted = inserted + top, position = position + top "                            \
+    "where xid in (select xid from {table} where created_at > copied); "                                     \
+    "update {table} set position = position + top where created_at > copied; "                               \
+    "perform setval(pg_get_serial_sequence('{table}', 'position'), top + " LAST_POSITION "); end if; end; "
+
+#define REPAIR_TABLE REPAIR_TRIGGERS REPAIR_FUNCTIONS REPAIR_SEQUENCE CHECK_HEALTH
+/* clang-format on */
+
+/* Two transactions that replace the same function fail with "tuple concurrently updated". */
+#define LOCK_DEFINITIONS "perform pg_advisory_xact_lock(hashtext('assent {table}')); "
 
 /* While the table is in service, this view makes DROP TABLE fail.  Tools that generate migrations ignore
  * views.  The table works without it. */

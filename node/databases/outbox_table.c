@@ -25,11 +25,12 @@
  *     {*} all arguments as literals   {pg:TEXT|TEXT} for PostgreSQL, and for the others
  *     {table}, {ns} and the like: see put_name() */
 
-/* The statistics of a queue are always out of date, so the plans are forced. */
+/* The statistics of a queue are always out of date, so the plans are forced.  Without row_security, a
+ * policy that would hide rows causes an error. */
 #define POSTGRESQL_BEGIN                                                                                     \
     "begin isolation level read committed; set local lock_timeout = 2000; "                                  \
     "set local statement_timeout = 9000; set local enable_seqscan = off; "                                   \
-    "set local enable_bitmapscan = off; set local jit = off; "
+    "set local enable_bitmapscan = off; set local jit = off; set local row_security = off; "
 
 #define OWN_ROW   " where namespace = {ns}"
 #define IS_OWNER  "exists (select 1 from " OWNERS OWN_ROW " and owner = {owner})"
@@ -45,6 +46,8 @@
 #define SWEEP(state, after, detail)                                                                          \
     "(select state, xid, position, " detail ", parent_branch from " IN_ORDER state " and position > " after  \
     " order by position limit {#3})"
+/* With a list of states, PostgreSQL may read all held rows of the key first. */
+#define HAS_EARLIER(state) "(select '1' " SAME_KEY "p.state = " state " and p.position < o.position limit 1)"
 #define LIST(state)                                                                                          \
     "(select xid, position, state, left(url, 2048), ordering_key, coalesce(parent, parent_branch), "         \
     "error, " AGE_MS ", (select count(*) " SAME_KEY "p.state = 'held') from " IN_ORDER state                 \
@@ -52,9 +55,6 @@
 #define COUNTED(statement)                                                                                   \
     "{pg:with changed as (|}" statement "{pg: returning 1) select count(*) from changed|; select "           \
     "row_count()}"
-#define QUALIFIED                                                                                            \
-    "(select format('%I.%I', nspname, relname) from pg_class c join pg_namespace n on n.oid = relnamespace " \
-    "where c.oid = '{table}'::regclass)"
 #define CLAIM(name, ignore, conflict)                                                                        \
     "insert " ignore " into " OWNERS " (namespace, table_name, resource, location, xid_prefix, "             \
     "cluster, restored_us, owner) select {ns}, " name ", '', '', '', {cluster}, 0, '' "                      \
@@ -73,7 +73,7 @@
     MARIADB_ALTER_IF("not exists (select 1 from information_schema.statistics where table_schema = "         \
                      "database() and table_name = '{table}' and index_name = '" name "')",                   \
                      "add key " name " " columns)
-#define REQUIRE_TRIGGERS "do $do$ begin " POSTGRESQL_CHECK_TRIGGERS "end $do$; "
+#define REQUIRE_HEALTH(more) "do $do$ begin " CHECK_HEALTH more "end $do$; "
 /* A rollback leaves its rows in such a table.  MySQL has SIGNAL only in routines, so a wrong value raises the
  * error; see on_finished(). */
 #define REQUIRE_TRANSACTIONS                                                                                 \
@@ -83,17 +83,17 @@
 #define MAY_DRAIN(row) "select 1 from " OWNERS row " and " MAY_CLAIM
 /* A namespace could end the quoting of a DO block. */
 #define NAMED_ROW " where table_name = " QUALIFIED
+/* clang-format off */
 #define PEEK(bound)                                                                                          \
-    "(select xid, " SIZE("url") " + " SIZE("payload") " + " SIZE("payload_bytes") " + " SIZE(                \
-        "headers") " + " SIZE("options") " + " SIZE("step_options") ", (select 1 " SAME_KEY                  \
-                                                                    "p.state in ('held', 'parked', "         \
-                                                                    "'waiting') and p.position < "           \
-                                                                    "o.position limit 1) "                   \
-                                                                    "from " IN_ORDER "'ready'" bound         \
-                                                                    " order by position limit {#0})"
-#define FIRST_STAMPS(column) " = any (array (select " column " from " STAMPS " order by inserted limit 1000))"
+    "(select xid, " SIZE("url") " + " SIZE("payload") " + " SIZE("payload_bytes") " + " SIZE("headers")      \
+    " + " SIZE("options") " + " SIZE("step_options") ", (select 1 " SAME_KEY                                 \
+    "p.state in ('held', 'parked', 'waiting') and p.position < o.position limit 1), position "               \
+    "from " IN_ORDER "'ready'" bound " order by position limit {#0})"
+/* clang-format on */
+#define OPEN_STAMPS          " from " STAMPS " where inserted >= {#1}"
+#define FIRST_STAMPS(column) " = any (array (select " column OPEN_STAMPS " order by inserted limit 1000))"
 #define STAMPED_POSITION                                                                                     \
-    "coalesce((select s.position from " STAMPS " s where s.inserted = o.position), o.position)"
+    "greatest((select s.position from " STAMPS " s where s.inserted = o.position), o.position)"
 #define FIND_KEY(position)                                                                                   \
     "select state, " position ", xid from {table} o "                                                        \
     "where state in ('ready', 'held', 'parked', 'waiting', 'submitted') "                                    \
@@ -117,20 +117,20 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
     [OUTBOX_EXISTS] = {"select 1 where to_regclass('{table}') is not null",
                        "select 1 from information_schema.tables where table_schema = database() "
                        "and table_name = '{table}'"},
+    [OUTBOX_SEARCH] = {"select namespace, resource from " OWNERS
+                       " where cluster = {cluster} and restored_us < {restored}"},
     [OUTBOX_FOREIGN] = {"select xid from " IN_ORDER "'submitted' and coalesce(owner, '') <> {owner} "
                         "order by position limit {#0}"},
     /* clang-format off */
     [OUTBOX_CLAIM] = {
-        "do $do$ begin if {#1} and " POSTGRESQL_LACKS_TRIGGERS " then " DEFINE_TRIGGERS "end if; "
-        POSTGRESQL_CHECK_TRIGGERS "if " POSTGRESQL_IS_RETIRED " then " DEFINE_STAMP "end if; "
-        PROTECT_TABLES "end $do$; "
+        "do $do$ begin " LOCK_DEFINITIONS REPAIR_TABLE PROTECT_TABLES "end $do$; "
         CLAIM(QUALIFIED, "", "on conflict do nothing"),
         MARIADB_ALTER_IF(MARIADB_IS_RETIRED, "drop {check} " MARIADB_REFUSAL)
         MARIADB_RESTORE_INDEX("next_row", MARIADB_NEXT_ROW)
         MARIADB_RESTORE_INDEX("held_key", MARIADB_HELD_KEY)
         CLAIM("'{table}'", "ignore", "")},
     [OUTBOX_RELEASE] = {
-        "set local synchronous_commit = on; do $do$ begin "
+        "set local synchronous_commit = on; do $do$ begin " LOCK_DEFINITIONS
         "if exists (" MAY_DRAIN(NAMED_ROW) ") and " IS_EMPTY " then lock table {table} in share mode; "
         "delete from " OWNERS NAMED_ROW " and " MAY_CLAIM " and " IS_EMPTY "; "
         "if found then " DEFINE_REFUSAL UNPROTECT_TABLES "end if; end if; end $do$; "
@@ -141,12 +141,21 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
     /* A stamp only raises a position, so the order is final below the first row that still has one. */
     [OUTBOX_PEEK] = {
         "set transaction isolation level repeatable read; set local synchronous_commit = off; "
-        REQUIRE_TRIGGERS
+        REQUIRE_HEALTH(FAIL_IF(LAST_POSITION " < {#2}", "has a sequence that was set back"))
         "update {table} o set position = " STAMPED_POSITION " where xid" FIRST_STAMPS("xid") "; "
         "delete from " STAMPS " where inserted" FIRST_STAMPS("inserted") "; "
-        PEEK(" and position < coalesce((select min(inserted) from " STAMPS "), 9223372036854775807)")
-        " union all (select '', null, null from " STAMPS " order by inserted limit 1)",
+        PEEK(" and position >= {#1} "
+             "and position < coalesce((select min(inserted)" OPEN_STAMPS "), 9223372036854775807)")
+        " union all (select '', null, null, inserted" OPEN_STAMPS " order by inserted limit 1)",
         PEEK("")},
+    /* A sender locks the table before it takes a position.  The lateral join reads the locks last. */
+    [OUTBOX_SENDERS] = {
+        "with last as materialized (select " LAST_POSITION " as taken) select taken, senders, has_earlier "
+        "from last, lateral (select string_agg(virtualtransaction, ',') as senders, "
+        "bool_or(pid is null or virtualtransaction = any (string_to_array({0}, ','))) as has_earlier "
+        "from pg_locks where taken >= 0 and relation = '{table}'::regclass and mode = 'RowExclusiveLock' "
+        "and database = (select oid from pg_database where datname = current_database())) locks",
+        "select null"},
     [OUTBOX_FETCH] = {
         "set local synchronous_commit = on; update {table} set owner = owner " FIRST_ROW "; "
         FETCH("encode(payload_bytes, 'base64'), chr(10)", ""),
@@ -155,8 +164,7 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
     [OUTBOX_SWEEP] = {
         SWEEP("'submitted'", "{#0}", "owner") " union all "
         SWEEP("'waiting'", "{#1}", "parent") " union all "
-        SWEEP("'held'", "{#2}", "(select '1' " SAME_KEY "p.state in ('parked', 'waiting') "
-                                "and p.position < o.position limit 1)")},
+        SWEEP("'held'", "{#2}", "coalesce(" HAS_EARLIER("'parked'") ", " HAS_EARLIER("'waiting'") ")")},
     [OUTBOX_COUNT] = {
         "select " COUNT("'ready'") ", " COUNT("'held'") ", " COUNT("'parked'") ", " COUNT("'waiting'") ", "
         "greatest(" OLDEST("'ready'") ", " OLDEST("'held'") ", " OLDEST("'parked'") ", "
@@ -167,12 +175,12 @@ static const char *const templates[OUTBOX_STATEMENT_NR][2] = {
         "values ({0}, '') on conflict do nothing; rollback to probe; " LOOKUP_ROW,
         "select 1 from {table} where xid = {0} {share} nowait; " LOOKUP_ROW},
     [OUTBOX_FIND_ROW] = {LOOKUP_ROW},
-    [OUTBOX_FIND_KEY] = {REQUIRE_TRIGGERS FIND_KEY(STAMPED_POSITION), FIND_KEY("position")},
+    [OUTBOX_FIND_KEY] = {REQUIRE_HEALTH("") FIND_KEY(STAMPED_POSITION), FIND_KEY("position")},
     [OUTBOX_LIST] = {LIST("'parked'") " union all " LIST("'waiting'") " order by position limit {#1}"},
     [OUTBOX_RETRY_ALL] = {COUNTED("update {table} {pg:|force index (next_row) }"
-                                  "set state = 'ready', error = null where state = 'parked'")},
+                                  "set state = 'held', error = null where state = 'parked'")},
     [OUTBOX_CORRECT] = {COUNTED(
-        "update {table} set state = 'ready', error = null, url = coalesce({1}, url), "
+        "update {table} set state = 'held', error = null, url = coalesce({1}, url), "
         "ordering_key = nullif(coalesce({2}, ordering_key), ''), payload = coalesce({3}, payload), "
         "payload_bytes = case when coalesce({3}, '') = '' then payload_bytes end, "
         "headers = coalesce({4}, headers), options = coalesce({5}, options), "
@@ -312,6 +320,14 @@ const char *outbox_state_name(enum outbox_state state)
 
 /* ---- running ---- */
 
+/* Another claim has dropped the constraint or added an index since this one's check.  MariaDB and MySQL 8
+ * use different numbers. */
+static bool is_altered_meanwhile(unsigned number)
+{
+    enum { DUPLICATE_INDEX = 1061, CANNOT_DROP = 1091, NO_SUCH_CHECK = 3821 };
+    return number == DUPLICATE_INDEX || number == CANNOT_DROP || number == NO_SUCH_CHECK;
+}
+
 static void on_finished(struct databases_request *r, const struct conn_answer *a)
 {
     if (a->class == CONN_DONE) { /* an error ends the text before its commit */
@@ -320,7 +336,8 @@ static void on_finished(struct databases_request *r, const struct conn_answer *a
     }
     r->dirty = true; /* its transaction may be open */
     r->answer.no_table = a->class == CONN_NO_TABLE;
-    if (a->class == CONN_AGAIN || a->number == MYSQL_LOCK_NOWAIT) {
+    r->answer.bad_text = strcmp(a->sqlstate, "22021") == 0 || strcmp(a->sqlstate, "22P05") == 0;
+    if (a->class == CONN_AGAIN || a->number == MYSQL_LOCK_NOWAIT || is_altered_meanwhile(a->number)) {
         task_say(r, "%s", a->error);
         task_end(r, SM_OUTCOME_ONGOING);
     } else if (a->number == MYSQL_WRONG_VALUE && strstr(a->error, "'refused'") != NULL) {
@@ -336,7 +353,7 @@ static void on_finished(struct databases_request *r, const struct conn_answer *a
 static void begin_statement(struct databases_request *r, const struct conn_answer *a)
 {
     assert(a == NULL);
-    if (!bytes_equal(r->call.payload, bytes_of(r->slot->found.identity))) {
+    if (!r->call.inspects && !bytes_equal(r->call.payload, bytes_of(r->slot->found.identity))) {
         task_say(r, "the resource %s leads to another database than the one that has the outbox",
                  r->pool->name);
         task_end(r, SM_OUTCOME_ERROR);
@@ -391,6 +408,7 @@ struct databases_request *outbox_table_run(struct databases *db, const struct ou
         return NULL;
     /* These leave connections to the relay and to decisions. */
     r->patient = for_client || statement == OUTBOX_FIND_ROW;
+    r->call.inspects = statement == OUTBOX_SEARCH; /* in whichever database the resource leads to */
     w.args = args;
     w.n = n;
     const char *const *texts = templates[statement];

@@ -25,13 +25,17 @@ enum outbox_statement {
     /* Fails without the tables.  A row if the cluster may not drain the table: 1 if a restored copy does. */
     OUTBOX_PROBE,
     /* location or NULL, "true" or "false" to force it -> 1 if the cluster owns it now, the name in SQL.  A
-     * retired table accepts rows again, and missing indexes or, if forced, triggers are created. */
+     * retired table accepts rows again, and the table is repaired (outbox_schema.h). */
     OUTBOX_CLAIM,
     OUTBOX_RELEASE, /* retires it if it is empty, so that it refuses rows -> a row if it is not */
+    OUTBOX_SEARCH,  /* -> namespace, resource; the tables that this cluster drained before its last restore */
     OUTBOX_FOREIGN, /* limit -> xid; the rows that another owner has submitted */
-    /* limit -> xid, bytes, 1 if an earlier row holds its key; the first ready rows.  A last row without bytes
-     * means that more of them are still to be sorted. */
+    /* limit, first position, a position that was taken -> xid, bytes, 1 if an earlier row holds its key,
+     * position; the first ready rows.  A last row without bytes means that more are still unsorted. */
     OUTBOX_PEEK,
+    /* earlier senders -> the last position that was taken, the senders that may not have committed one up to
+     * there, "t" if an earlier one may be among them.  The position is NULL if it cannot be read. */
+    OUTBOX_SENDERS,
     /* xids -> enum outbox_column; no rows without ownership, or if the first is gone.  It writes to that one,
      * so when it has ended, all that was visible before it is durable and replicated. */
     OUTBOX_FETCH,
@@ -44,7 +48,7 @@ enum outbox_statement {
     /* key, position -> state, position, xid of its last row up to there that this owner has not submitted */
     OUTBOX_FIND_KEY,
     OUTBOX_LIST, /* position, limit -> enum outbox_list_column; parked and waiting rows after it */
-    /* These return the number of parked rows that they have changed. */
+    /* These return the number of parked rows that they have changed.  The sweep releases those. */
     OUTBOX_RETRY_ALL,
     OUTBOX_CORRECT, /* xid, then url, key, payload, headers, options, step options, parent; NULL: it stays */
     OUTBOX_SKIP,    /* xid */

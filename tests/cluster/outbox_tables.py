@@ -179,7 +179,7 @@ def check_stamps(w: World) -> None:
     for i, (before, between, after) in enumerate([
             ("", "", ""), (immediate, "", ""), ("", immediate, ""), ("", "", immediate), (immediate, immediate, immediate),
             ("", "", f"{immediate} set constraints all deferred;"), ("", f"savepoint s; {immediate} rollback to s;", ""),
-            ("set transaction isolation level serializable;", "", "")]):
+            ("set transaction isolation level serializable;", "", ""), ("set session_replication_role = replica;", "", "")]):
         with w.hold(f"{before} {w.insert('/stamps', f'{i}b', 'k')} {between} {w.insert('/stamps', f'{i}c', 'k')} {after}"):
             w.database.execute(w.insert("/stamps", f"{i}a", "k"))
         expected += [f"{i}a", f"{i}b", f"{i}c"]
@@ -207,7 +207,7 @@ def check_long_import(w: World) -> None:
     voids = "insert into assent_outbox (url, ordering_key) select 'void:', 'v' from generate_series(1, 1100);"
     with w.hold(f"{w.insert('/import', 'b', 'k')} {voids} {w.insert('/import', 'c', 'k')}"):
         w.database.execute(w.insert("/import", "a", "k"))
-    w.database.execute(f"set session_replication_role = replica; {w.insert('/import', 'd', 'k')}")  # without a stamp
+    w.database.execute(w.insert("/import", "d", "k", created_at="2020-01-01"))  # as a copied row, without a stamp
     w.cluster.start()
     w.expect("/import", *"abcd")
     w.await_states()
@@ -480,7 +480,7 @@ def check_restored_database(w: World) -> None:
     w.database.execute("update assent_database set identity = 'new';" + w.insert("/dumped", 3, "k"))
     w.cluster.call("PUT", "/resource/shop", w.database.resource)
     w.refuse_prepare("k", "outbox claim")
-    until(lambda: w.cluster.ctl("outbox", "claim", "shop").returncode == 0, "it is claimed")
+    claim(w)
     w.prefix = w.create()["xidPrefix"]
     w.expect("/dumped", 1, 2, 3)
     w.await_states()
@@ -578,6 +578,141 @@ def check_repeated_rows(w: World) -> None:
     w.await_states()
 
 
+def claim(w: World) -> None:
+    until(lambda: w.cluster.ctl("outbox", "claim", "shop").returncode == 0, "it is claimed")
+
+
+def check_row_security(w: World) -> None:
+    """A forced policy hides the rows from the table's owner."""
+    if not w.is_postgresql:
+        return
+    w.database.execute("create role clerk login; grant all on all tables in schema public to clerk;"
+                       "grant all on all sequences in schema public to clerk; grant create on schema public to clerk;"
+                       "alter table assent_outbox owner to clerk;"
+                       "alter table assent_outbox enable row level security, force row level security")
+    w.cluster.call("PUT", "/resource/shop", w.database.resource | {"user": "clerk"})
+    w.run(w.insert("/hidden", 1))
+    w.await_error("row-level security")
+    assert w.cluster.ctl("outbox", "remove", "shop").returncode == 1
+    w.database.execute("alter table assent_outbox no force row level security")
+    w.expect("/hidden", 1)
+    w.database.execute("alter table assent_outbox disable row level security, owner to current_user")
+    w.cluster.call("PUT", "/resource/shop", w.database.resource)
+    w.await_states()
+
+
+def check_renamed_schema(w: World) -> None:
+    if not w.is_postgresql:
+        return
+    for old, new in ("public", "renamed"), ("renamed", "public"):
+        w.database.execute(f"alter schema {old} rename to {new}; alter role current_user set search_path = {new}")
+        w.cluster.call("PUT", "/resource/shop", w.database.resource | {"pool": 8 + len(new)})  # for new sessions
+        claim(w)
+        w.run(w.insert(f"/{new}", 1, "k"))
+        w.expect(f"/{new}", 1)
+    w.await_states()
+
+
+def check_copied_rows(w: World) -> None:
+    """A data-only restore keeps the order of its rows.  Logical replication copies them too, but not the sequence."""
+    if not w.is_postgresql:
+        return
+    for path in "/data-only", "/replicated":
+        w.cluster.nodes[0].stop()
+        with w.hold(w.insert(path, 2, "k")):
+            w.database.execute(w.insert(path, 1, "k"))
+        dump = w.database.dump("--data-only", "-t", "assent_outbox", "-t", "assent_stamps_assent_outbox")
+        w.database.execute(f"truncate assent_outbox, assent_stamps_assent_outbox; begin; {dump} commit")
+        if path == "/replicated":
+            w.database.execute("alter sequence assent_position_assent_outbox restart")
+        w.database.execute(w.insert(path, 3, "k"))
+        w.cluster.start()
+        w.expect(path, 1, 2, 3)
+        w.await_states()
+
+
+def check_earlier_triggers(w: World) -> None:
+    """Those of version 0.4 do not fire in the role replica, and are replaced.  Disabled ones wait for the operator."""
+    if not w.is_postgresql:
+        return
+    enabled = "select string_agg(tgenabled::text, '') from pg_trigger where tgrelid = 'assent_outbox'::regclass"
+    w.database.execute("alter table assent_outbox enable trigger assent_outbox_stamp")
+    w.cluster.nodes[0].stop()
+    w.cluster.start()
+    until(lambda: w.database.execute(enabled) == "A", "the trigger always fires")
+    w.run("alter table assent_outbox disable trigger all;", w.insert("/triggers", 1, "k"))
+    w.await_error("lacks the triggers")
+    claim(w)
+    w.expect("/triggers", 1)
+    w.await_states()
+
+
+def check_encodings(w: World) -> None:
+    """The byte 0x81 is not UTF-8, and has no character in WIN1252."""
+    if not w.is_postgresql:
+        return
+    for encoding in "sql_ascii", "win1252":
+        w.database.execute(f"create database {encoding} encoding {encoding} template template0")
+        w.cluster.call("PUT", f"/resource/{encoding}", w.database.resource | {"database": encoding})
+        until(lambda: w.cluster.ctl("outbox", "create", encoding).returncode == 0, "the table exists")
+        path = f"/{encoding}"
+        w.database.execute("begin;" + w.insert(path, 1, "a") + w.insert(path, "?", "a", xid="bad").replace("'?'", r"E'\x81'") +
+                           w.insert(path, 3, "a") + w.insert(f"{path}/other", 1, "b") + "commit", encoding)
+        w.expect(f"{path}/other", 1)
+        until(lambda: "bad" in w.cluster.ctl("outbox", "rows", encoding).stdout, "the row is parked")
+        w.expect(path, 1)
+        w.cluster.ctl("outbox", "skip", encoding, "bad", "--reason", "wrong", check=True)
+        w.expect(path, 1, 3)
+        until(lambda: w.cluster.ctl("resource", "remove", encoding).returncode == 0, "the resource is removed")
+
+
+def check_claim_after_removal(w: World) -> None:
+    for _ in range(40):
+        until(lambda: w.cluster.ctl("outbox", "remove", "shop").returncode == 0, "it is removed")
+        status, text = w.cluster.send("POST", "/api/v1/resource/shop/outbox/claim", {})
+        assert status == 200 or json.loads(text)["error"]["retryable"], text
+        w.prefix = w.create()["xidPrefix"]
+
+
+def check_old_snapshot(w: World) -> None:
+    """It keeps the dead versions of the rows that the leader has held, so each poll could read all of them again."""
+    if not w.is_postgresql:
+        return
+
+    def count_blocks() -> int:
+        """A session reports its statistics when it ends."""
+        until(lambda: w.database.execute("select count(*) from pg_stat_activity where state = 'idle'") == "0", "they end")
+        blocks = w.database.execute("select heap_blks_hit + heap_blks_read + idx_blks_hit + idx_blks_read "
+                                    "from pg_statio_user_tables where relname = 'assent_outbox'")
+        return int(blocks)
+
+    costs = []
+    w.cluster.nodes[0].stop()
+    for rows in 3000, 15000:
+        w.database.execute("truncate assent_outbox, assent_stamps_assent_outbox")
+        with w.database.hold("set transaction isolation level repeatable read"):
+            w.database.execute(w.insert("topic://none", 0, "k") + "insert into assent_outbox (url, ordering_key) "
+                               f"select 'void:', 'k' from generate_series(1, {rows})")
+            before = count_blocks()
+            w.cluster.start()
+            until(lambda: w.cluster.call("GET", "/outboxes")["outboxes"][0].get("held") == rows, "all are held")
+            w.cluster.nodes[0].stop()
+            costs.append((count_blocks() - before) / rows)
+    w.database.execute("truncate assent_outbox, assent_stamps_assent_outbox")
+    w.cluster.start()
+    assert max(costs) < 100, costs  # about 40
+
+
+def find_newer_table(w: World) -> None:
+    """The restored cluster lists it, and delivers nothing before the operator has ended the restore."""
+    until(lambda: "the backup lacks this table" in json.dumps(w.cluster.call("GET", "/outboxes")), "the table is found")
+    assert not w.receiver.list_bodies("/newer")
+    for t in w.cluster.call("GET", "/transactions?outcome=IN_DOUBT")["transactions"]:
+        w.cluster.call("POST", f"/transaction/{t['xid']}/force", {"by": "ann", "reason": "a test", "override": True})
+    until(lambda: w.cluster.ctl("settings", "set", "presumeAbort:=true", "--reason", "done").returncode == 0, "it is set")
+    w.expect("/newer", 1)
+
+
 def check_other_clusters(w: World) -> None:
     """A restored copy takes the table, and sends what the original had not delivered.  A stranger needs `claim`."""
     backup, sent = w.cluster.folder / "backup", w.draw_xid()
@@ -591,12 +726,13 @@ def check_other_clusters(w: World) -> None:
     w.cluster.call("POST", "/transaction/message", direct | {"xid": "keyless"})
     w.cluster.ctl("snapshot", "save", str(backup), check=True)
     w.receiver.down.remove("/overtaken")
+    w.create("newer")
     w.run(w.insert("/delivered", 1, xid=sent), w.insert("/overtaken", "new", "j"),
           *(w.insert("/restored", i, "k") for i in (1, 2)))
     w.expect("/overtaken", "old", "new")
     w.await_states(submitted=3)
     w.cluster.nodes[0].stop()
-    w.database.execute(w.insert("/restored", 3, "k"))
+    w.database.execute(w.insert("/restored", 3, "k") + w.insert("/newer", 1, table="assent_outbox_newer"))
     original = w.cluster
     with Cluster(w.build, backup=backup) as w.cluster:
         w.await_states(submitted=4)
@@ -608,14 +744,15 @@ def check_other_clusters(w: World) -> None:
         w.cluster.call("POST", "/transaction/message", direct | {"xid": "later", "orderingKey": "d"})
         until(lambda: w.read_status("later") == w.read_status("keyless") == "COMMITTED", "the direct messages end")
         flagged = w.cluster.call("GET", "/transactions?outcome=UNVERIFIED")["transactions"]
-        assert [(t["xid"], t["status"]) for t in flagged if t["xid"] != "after-unknown"] == [("keyed", "COMMITTED")], flagged
-        assert "after a restore" in w.cluster.call("GET", "/transaction/keyed")["lastError"]
+        assert sorted(t["xid"] for t in flagged if t["xid"] != "after-unknown") == ["keyed", "keyless", "old"], flagged
+        assert "its row is gone" in w.cluster.call("GET", "/transaction/old")["lastError"]
         w.await_states()
+        find_newer_table(w)
     w.cluster = original
     w.cluster.start()
     w.run(w.insert("/claimed", 1, "c"))
     until(lambda: "another cluster" in w.cluster.call("GET", "/outboxes")["outboxes"][0]["lastError"], "it has lost the table")
-    assert w.cluster.nodes[0].read_metric("outbox_failing_tables") == 1
+    until(lambda: w.cluster.nodes[0].read_metric("outbox_failing_tables") == 2, "it has lost both tables")
     with Cluster(w.build) as stranger:
         stranger.call("PUT", "/resource/shop", w.database.resource)
         assert "another cluster" in stranger.ctl("outbox", "create", "shop").stderr
@@ -630,7 +767,8 @@ CHECKS = [check_content, check_open_senders, check_stamps, check_long_import, ch
           check_reused_parent, check_ordered_branches, check_small_packets, check_quota,
           check_prepared_parents, check_long_sweep, check_removal, check_moved_resource, check_restored_database,
           check_engine, check_dropped_table, check_retirement, check_namespaces, check_repeated_rows, check_restart,
-          check_other_clusters]
+          check_row_security, check_renamed_schema, check_copied_rows, check_earlier_triggers, check_encodings,
+          check_claim_after_removal, check_old_snapshot, check_other_clusters]
 
 
 def main(build: str, kind: str, *names: str) -> int:

@@ -85,7 +85,8 @@ static bool take_response(struct call *c, const struct databases_answer *answer)
     if (answer->outcome == SM_OUTCOME_SUCCESS)
         return true;
     const bool has_table = c->kind == OUTBOX_CALL_CREATE && !c->created && is_registered(c);
-    finish_call(c, has_table ? ASSENT_BUSY : ASSENT_CONFLICT, NULL, answer->error);
+    const bool has_waited = c->job.claimed_resource != NULL && answer->outcome == SM_OUTCOME_ONGOING;
+    finish_call(c, has_table || has_waited ? ASSENT_BUSY : ASSENT_CONFLICT, NULL, answer->error);
     return false;
 }
 
@@ -117,7 +118,9 @@ static void wake_table(const struct call *c)
     if (c->kind == OUTBOX_CALL_CLAIM) /* a round has run between the registration and the claim */
         t->error[0] = 0;
     t->counted = false;
-    t->count_ms = 0;
+    t->marked = true;
+    t->count_ms = t->sweep_ms = 0;
+    t->swept[RELAY_SWEPT_STATES - 1] = 0; /* the held rows */
     relay_wake(t);
 }
 
@@ -510,4 +513,26 @@ int outbox_call_start(struct resource_call *call, struct node *node, enum outbox
     LIST_INSERT_HEAD(&node->relay->jobs, &c->job, link);
     relay_schedule(node->relay);
     return ASSENT_OK;
+}
+
+int outbox_call_adopt(struct resource_call *call, struct node *node, const struct sm_outbox *found,
+                      resource_call_cb cb)
+{
+    struct call *c = malloc(sizeof *c);
+    if (c == NULL)
+        return ASSENT_NOMEM;
+    *c = (struct call){.job.cancel = cancel_call,
+                       .node = node,
+                       .kind = OUTBOX_CALL_CREATE,
+                       .caller = call,
+                       .cb = cb,
+                       .created = true};
+    outbox_table_init(&c->table, found);
+    c->table.stored.owner[0] = 0;
+    const int status = start_call(c, NULL, NULL);
+    if (status == ASSENT_OK)
+        LIST_INSERT_HEAD(&node->relay->jobs, &c->job, link);
+    else
+        free(c);
+    return status;
 }

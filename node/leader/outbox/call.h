@@ -23,5 +23,9 @@ enum { OUTBOX_CORRECTED_COLUMNS = 7 }; /* in the order of OUTBOX_CORRECT */
 /* Returns as the functions of resource_call.h do, and may set `*why`. */
 int outbox_call_start(struct resource_call *call, struct node *node, enum outbox_call kind,
                       const struct codec_node *args, resource_call_cb cb, const char **why);
+/* OUTBOX_CALL_CREATE for a table that must exist, and has only its namespace and resource. */
+struct sm_outbox;
+int outbox_call_adopt(struct resource_call *call, struct node *node, const struct sm_outbox *found,
+                      resource_call_cb cb);
 
 #endif /* NODE_LEADER_OUTBOX_CALL_H */

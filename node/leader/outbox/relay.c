@@ -37,7 +37,7 @@ static void on_timer(uv_timer_t *timer)
         if (!t->running && t->due_ms <= now_ms) {
             t->running = t->idle = true;
             t->more = t->woken = false;
-            round_start(t);
+            (t->found ? search_adopt_table : round_start)(t);
         }
     }
     for (struct relay_job *job = LIST_FIRST(&relay->jobs), *next; job != NULL; job = next) {
@@ -47,13 +47,15 @@ static void on_timer(uv_timer_t *timer)
             job->resume(job);
         }
     }
+    if (relay->search.due_ms != 0 && relay->search.due_ms <= now_ms)
+        search_continue(relay);
     relay_schedule(relay);
 }
 
 void relay_schedule(struct relay *relay)
 {
     const uint64_t now_ms = get_now_ms(relay);
-    uint64_t due_ms = UINT64_MAX;
+    uint64_t due_ms = relay->search.due_ms != 0 ? relay->search.due_ms : UINT64_MAX;
     const struct relay_table *t;
     const struct relay_job *job;
     LIST_FOREACH (t, &relay->tables, link)
@@ -185,23 +187,27 @@ struct relay_table *relay_find_table(const struct relay *relay, const struct sm_
     return NULL;
 }
 
-static void start_table(struct relay *relay, const struct sm_outbox *stored)
+struct relay_table *relay_start_table(struct relay *relay, const struct sm_outbox *stored)
 {
     struct relay_table *t = calloc(1, sizeof *t);
     if (t == NULL)
         abort();
     t->relay = relay;
     t->marked = true;
-    t->peek_rows = RELAY_BATCH_ROWS;
+    t->peek_rows = t->fetch_rows = RELAY_BATCH_ROWS;
     outbox_table_init(&t->table, stored);
     LIST_INSERT_HEAD(&relay->tables, t, link);
+    return t;
 }
 
-static bool is_registered(struct sm *sm, const struct sm_outbox *known)
+/* A found table gives way to its registration. */
+static bool is_current(struct sm *sm, const struct relay_table *t)
 {
+    const struct sm_outbox *known = &t->table.stored;
     struct sm_outbox stored;
-    return sm_outbox_load(sm, bytes_of(known->ns), bytes_of(known->resource), &stored) &&
-           strcmp(stored.owner, known->owner) == 0;
+    if (!sm_outbox_load(sm, bytes_of(known->ns), bytes_of(known->resource), &stored))
+        return t->found;
+    return strcmp(stored.owner, known->owner) == 0;
 }
 
 void relay_reload(struct relay *relay)
@@ -210,14 +216,14 @@ void relay_reload(struct relay *relay)
     const bool reads = relay->leads && node_sm_enter(node);
     for (struct relay_table *t = LIST_FIRST(&relay->tables), *next; t != NULL; t = next) {
         next = LIST_NEXT(t, link);
-        if (!reads || !is_registered(node->sm, &t->table.stored))
+        if (!reads || !is_current(node->sm, t))
             relay_stop_table(t);
     }
     if (!reads)
         return;
     for (struct sm_outbox stored = {.cluster = 0}; sm_outbox_next(node->sm, &stored);)
         if (relay_find_table(relay, &stored) == NULL)
-            start_table(relay, &stored);
+            (void)relay_start_table(relay, &stored);
     node_sm_leave(node);
     relay_schedule(relay);
 }
@@ -238,6 +244,7 @@ void relay_set_role(struct relay *relay, bool leads)
     relay_reload(relay);
     relay->leads = leads;
     relay->term = relay->node->term;
+    search_restart(relay);
     relay_reload(relay);
 }
 

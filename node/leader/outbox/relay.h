@@ -2,21 +2,24 @@
  *
  *                   .--> submitted -- its message has ended --> deleted
  *     INSERT --> ready --> waiting -- its parent has ended ---> ready
- *                   |----> parked --- an operator ------------> ready, or deleted
+ *                   |----> parked --- an operator ------------> held, or deleted
  *                   '----> held ----- no earlier row of its key is parked or waiting --> ready
  *
- * The relay keeps no cursor for ready rows, because a lower position can commit later.  A row's xid becomes
- * its message's, so a row that is read again after a failover is a repeated submission.  The row stays until
- * its message has ended: a restored cluster submits again what the lost one had not delivered.  No row is
- * deleted before an earlier one of its key, which that cluster would repeat behind it.
+ * A lower position can commit later, so the relay reads ready rows from the start (but see floor.c).  A
+ * row's xid becomes its message's, so a row that is read again after a failover is a repeated submission.
+ * The row stays until its message has ended: a restored cluster submits again what the lost one had not
+ * delivered.  No row is deleted before an earlier one of its key, which that cluster would repeat behind
+ * it.
  *
  *     relay.c    which tables are drained, and when
  *     round.c    one round on one table
+ *     floor.c    below which position no row is ready
  *     batch.c    from ready rows to commands
  *     call.c     the leader calls: create, notify, list, correct, skip
  *     lookup.c   the status of a row that is not a message
  *     order.c    prepared messages wait for the rows of their key
  *     removal.c  the removal of a resource retires its tables
+ *     search.c   the tables that a restore has forgotten
  *
  * All on the loop thread. */
 #ifndef NODE_LEADER_OUTBOX_RELAY_H
@@ -47,6 +50,15 @@ struct relay_absence {
     uint64_t hash, until_ms;
 };
 
+/* Rounds over the registered databases of a restored cluster; see search.c. */
+struct relay_search {
+    struct databases_request *request;
+    char resource[RESOURCE_NAME_BYTES_MAX + 1]; /* that was asked last */
+    uint64_t due_ms;                            /* loop time of the next round; 0: none */
+    uint64_t searched, seen; /* the highest revisions of resources: in a complete round, and in this one */
+    bool has_failed;
+};
+
 /* Embed it; all fields are private. */
 struct relay {
     struct node *node;
@@ -59,6 +71,7 @@ struct relay {
     uint64_t submitted;
     uint32_t removals; /* under way; a claim meanwhile could leave an unregistered table open for rows */
     struct relay_absence absences[64];
+    struct relay_search search;
 };
 
 void relay_init(struct relay *relay, struct node *node, relay_encode_fn encode);

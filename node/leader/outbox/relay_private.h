@@ -4,6 +4,7 @@
 
 #include "node/leader/outbox/relay.h"
 #include "node/leader/reads/read_gate.h"
+#include "node/leader/resources/resource_call.h"
 
 #define RELAY_BATCH_ROWS 500u
 #define RELAY_SWEEP_ROWS 1000u /* of each state */
@@ -27,6 +28,17 @@ static inline const char *relay_describe_release(const struct databases_answer *
 
 enum { RELAY_SWEPT_STATES = 3 };
 
+/* Zeroed, it excludes no row. */
+struct relay_floor {
+    int64_t position;  /* no row below it is ready or has a stamp */
+    int64_t settled;   /* no sender will commit a position up to this one */
+    int64_t taken;     /* it is settled once `senders` have ended */
+    char senders[512]; /* as from OUTBOX_SENDERS */
+    uint32_t rows;     /* that were changed since that statement */
+    uint64_t until_ms; /* loop time of the next read from the start */
+    bool is_unavailable;
+};
+
 /* A table that this leader drains. */
 struct relay_table {
     LIST_ENTRY(relay_table) link;
@@ -35,6 +47,7 @@ struct relay_table {
     struct databases_request *request;
     uint32_t callbacks; /* that the log still owes; the table outlives them */
     bool stopped;
+    bool found;   /* by search.c; it is not registered */
     bool running; /* a round is under way */
     bool claimed;
     bool claiming; /* `request` is a claim */
@@ -48,6 +61,10 @@ struct relay_table {
     /* Loop times. */
     uint64_t due_ms, active_until_ms, sweep_ms, count_ms, reported_ms;
     uint32_t pause_ms, peek_rows;
+    uint32_t fetch_rows, fetching;                             /* at most; in the present OUTBOX_FETCH */
+    char first_xid[sizeof((struct outbox_change *)NULL)->xid]; /* of these */
+    struct relay_floor floor;
+    struct resource_call adoption;     /* of a found one */
     int64_t swept[RELAY_SWEPT_STATES]; /* the positions after which the sweep goes on */
     /* By sm_time_us(): when the changes were last written, and up to when the sweep counts messages as ended.
      * That stays while it goes on, so it deletes no row after it has kept an earlier one of the same key. */
@@ -77,6 +94,7 @@ struct relay_job {
 void relay_reload(struct relay *relay);
 /* NULL: this node does not drain it. */
 struct relay_table *relay_find_table(const struct relay *relay, const struct sm_outbox *stored);
+struct relay_table *relay_start_table(struct relay *relay, const struct sm_outbox *stored);
 /* The table is not registered any more.  It may be freed. */
 void relay_stop_table(struct relay_table *t);
 /* A claim that is under way could reopen a table after its release.  True: there is one at the resource, and
@@ -102,6 +120,23 @@ struct outbox_change *round_add_change(struct relay_table *t, const char *xid, e
                                        enum outbox_state to);
 /* Plan to park a ready row. */
 void round_park(struct relay_table *t, const char *xid, const char *error);
+
+/* ---- floor.c ---- */
+
+/* Should OUTBOX_SENDERS precede the next OUTBOX_PEEK? */
+bool floor_needs_senders(const struct relay_floor *floor);
+void floor_take_senders(struct relay_floor *floor, const struct databases_answer *answer);
+/* The position from which OUTBOX_PEEK is to read now. */
+int64_t floor_begin_peek(struct relay_floor *floor, uint64_t now_ms);
+void floor_take_peek(struct relay_floor *floor, const struct databases_answer *answer);
+
+/* ---- search.c ---- */
+
+/* Ends the search, and begins a new one if the relay leads a restored cluster. */
+void search_restart(struct relay *relay);
+void search_continue(struct relay *relay);
+/* The round of a found table. */
+void search_adopt_table(struct relay_table *t);
 
 /* ---- batch.c ---- */
 

@@ -1,6 +1,6 @@
 /* One round on one table.  Steps that have nothing to do are left out, so an idle round is one query.
  *
- *     claim -> take back what an earlier owner has submitted          once for each leader
+ *     claim -> take back what an earlier owner has submitted          for each leader, and after a failure
  *     sweep the rows that are submitted, waiting or held
  *     confirm the leadership -> write the changes of the sweep and of the last batch
  *     count, for the metrics
@@ -16,6 +16,7 @@
 #include "common/codec/bytes.h"
 #include "common/codec/text.h"
 #include "node/replica/context.h"
+#include "statemachine/move.h"
 
 #define COUNT_MS       5000u
 #define SWEEP_MS       50u /* after a sweep that has kept more than a few rows */
@@ -38,11 +39,11 @@ static struct assent_bytes format_number(char out[NUMBER_BYTES], int64_t number)
     return bytes_of(out);
 }
 
-/* The rows whose changes are lost are found again. */
+/* The rows whose changes are lost are found again, and the next claim may repair the table. */
 static void fail_round(struct relay_table *t, const char *error)
 {
     t->n_changes = 0;
-    t->doubts = t->counted = t->has_counts = false;
+    t->doubts = t->counted = t->has_counts = t->claimed = false;
     t->marked = true;
     memset(t->swept, 0, sizeof t->swept);
     relay_end_round(t, error);
@@ -55,14 +56,6 @@ static void run_statement(struct relay_table *t, enum outbox_statement statement
     t->request = outbox_table_run(t->relay->node->databases, &t->table, statement, args, n, cb, t);
     if (t->request == NULL)
         fail_round(t, "no memory");
-}
-
-static void run_with_limit(struct relay_table *t, enum outbox_statement statement, uint32_t rows,
-                           databases_cb cb)
-{
-    char limit[NUMBER_BYTES];
-    const struct assent_bytes arg = format_number(limit, rows);
-    run_statement(t, statement, &arg, 1, cb);
 }
 
 /* False: it has failed, and the round has ended. */
@@ -111,11 +104,27 @@ void round_park(struct relay_table *t, const char *xid, const char *error)
 
 /* ---- ready rows ---- */
 
+/* One such row fails the whole statement, so a bisection finds it. */
+static void isolate_bad_text(struct relay_table *t, const char *error)
+{
+    t->request = NULL;
+    t->more = true;
+    t->fetch_rows = MAX(t->fetching / 2, 1);
+    if (t->fetching == 1)
+        round_park(t, t->first_xid, error);
+    relay_end_round(t, NULL);
+}
+
 static void on_fetched(void *data, const struct databases_answer *answer)
 {
     struct relay_table *t = data;
+    if (answer->bad_text) {
+        isolate_bad_text(t, answer->error);
+        return;
+    }
     if (!take_response(t, answer))
         return;
+    t->fetch_rows = MIN(2 * t->fetch_rows, RELAY_BATCH_ROWS);
     t->more |= answer->more;
     t->claimed = answer->rows > 0;
     if (t->claimed)
@@ -131,9 +140,10 @@ static void on_peeked(void *data, const struct databases_answer *answer)
     uint32_t n = 0, row = 0;
     if (!take_response(t, answer))
         return;
+    floor_take_peek(&t->floor, answer);
     const bool is_sorting = answer->rows > 0 && *outbox_get_text(answer, answer->rows - 1, 1) == 0;
     const uint32_t rows = answer->rows - is_sorting;
-    for (uint64_t bytes = 0; row < rows && row < RELAY_BATCH_ROWS; row++) {
+    for (uint64_t bytes = 0; row < rows && n < t->fetch_rows; row++) {
         const char *xid = outbox_get_text(answer, row, 0);
         if (*outbox_get_text(answer, row, 2) != 0) {
             (void)round_add_change(t, xid, OUTBOX_READY, OUTBOX_HELD);
@@ -150,15 +160,38 @@ static void on_peeked(void *data, const struct databases_answer *answer)
     if (t->more) /* MariaDB reads a value to measure it */
         t->peek_rows = MIN(MAX(2 * row, PEEK_ROWS_MIN), RELAY_BATCH_ROWS);
     t->more |= is_sorting;
+    t->fetching = n;
+    if (n == 1)
+        (void)snprintf(t->first_xid, sizeof t->first_xid, "%s", (const char *)xids[0].base);
     if (n > 0)
         run_statement(t, OUTBOX_FETCH, xids, n, on_fetched);
     else
         relay_end_round(t, NULL);
 }
 
+static void peek_rows(struct relay_table *t);
+
+static void on_senders_listed(void *data, const struct databases_answer *answer)
+{
+    struct relay_table *t = data;
+    if (!take_response(t, answer))
+        return;
+    floor_take_senders(&t->floor, answer);
+    peek_rows(t);
+}
+
 static void peek_rows(struct relay_table *t)
 {
-    run_with_limit(t, OUTBOX_PEEK, t->peek_rows, on_peeked);
+    char numbers[3][NUMBER_BYTES];
+    const struct assent_bytes senders = bytes_of(t->floor.senders);
+    if (floor_needs_senders(&t->floor)) {
+        run_statement(t, OUTBOX_SENDERS, &senders, 1, on_senders_listed);
+        return;
+    }
+    const struct assent_bytes args[] = {format_number(numbers[0], t->peek_rows),
+                                        format_number(numbers[1], floor_begin_peek(&t->floor, get_now_ms(t))),
+                                        format_number(numbers[2], t->floor.taken)};
+    run_statement(t, OUTBOX_PEEK, args, 3, on_peeked);
 }
 
 /* ---- counting ---- */
@@ -300,10 +333,12 @@ static bool sweep_state(struct relay_table *t, const struct databases_answer *an
         if (strcmp(outbox_get_text(answer, row, SWEEP_STATE), outbox_state_name(state)) != 0)
             continue;
         const enum outbox_state next = choose_next_state(t, state, answer, row, &tree);
+        const int64_t position = strtoll(outbox_get_text(answer, row, SWEEP_POSITION), NULL, 10);
         if (next != state)
             (void)round_add_change(t, outbox_get_text(answer, row, SWEEP_XID), state, next);
-        t->swept[which] =
-            MAX(t->swept[which], strtoll(outbox_get_text(answer, row, SWEEP_POSITION), NULL, 10));
+        if (next == OUTBOX_READY)
+            t->floor.position = MIN(t->floor.position, position);
+        t->swept[which] = MAX(t->swept[which], position);
     }
     if (!is_full || (state == OUTBOX_SUBMITTED && t->outrun))
         t->swept[which] = 0;
@@ -371,10 +406,13 @@ static void on_foreign_listed(void *data, const struct databases_answer *answer)
 static void on_claimed(void *data, const struct databases_answer *answer)
 {
     struct relay_table *t = data;
+    char number[NUMBER_BYTES];
+    const struct assent_bytes limit = format_number(number, RELAY_SWEEP_ROWS);
     if (!take_response(t, answer))
         return;
+    t->floor = (struct relay_floor){.position = 0};
     if (*outbox_get_text(answer, 0, 0) != 0)
-        run_with_limit(t, OUTBOX_FOREIGN, RELAY_SWEEP_ROWS, on_foreign_listed);
+        run_statement(t, OUTBOX_FOREIGN, &limit, 1, on_foreign_listed);
     else
         fail_round(t, RELAY_FOREIGN_ERROR);
 }
@@ -389,14 +427,18 @@ void round_start(struct relay_table *t)
         return;
     const bool exists = sm_resource(node->sm, bytes_of(known->resource), &resource);
     const bool registered = sm_outbox_load(node->sm, bytes_of(known->ns), bytes_of(known->resource), &stored);
+    const bool is_held = sm_is_namespace_held(node->sm, bytes_of(known->ns));
     sm_binding_load(node->sm, bytes_of(known->resource), &bound);
     node_sm_leave(node);
     if (!registered) {
         relay_stop_table(t);
         return;
     }
+    if (is_held) {
+        fail_round(t, SM_HELD_MESSAGE);
+        return;
+    }
     if (!exists) {
-        t->claimed = false;
         fail_round(t, "its resource was removed by force, so rows are not delivered; register the resource "
                       "again, or run `assentctl outbox remove`");
         return;
