@@ -3,11 +3,13 @@
 
 Clients submit sagas to either cluster, repeat earlier ones, and draw numbers.  The command talks to the clusters through
 proxies, which choose the moments of the kills: before and after each kind of request.  Every third move is also abandoned
-once, with all of it copied.  The exit status is 1 if the history breaks a rule of check_history()."""
+once, with all of it copied.  Four further moves are each followed by a restore: of the source or the target, from before or
+after the move.  The exit status is 1 if the history breaks a rule of check_history()."""
 import argparse
 import collections
 import json
 import random
+import shutil
 import subprocess
 import sys
 import threading
@@ -38,6 +40,7 @@ class History:
     unexpected: list[str] = field(default_factory=list)
     repetitions: int = 0
     kills: int = 0
+    restores: int = 0
 
 
 def serve(handle: Callable[[BaseHTTPRequestHandler, bytes], tuple[int, dict[str, str], bytes]]) -> str:
@@ -68,8 +71,10 @@ class Workload:
     def __init__(self, clusters: list[Cluster], seed: int) -> None:
         self.clusters, self.history, self.stopping = clusters, History(), threading.Event()
         self.participant = serve(self.record_call)
+        self.gates = [threading.Lock() for _ in range(CLIENTS)]
+        self.only_repeats = False
         self.sent: list[tuple[str, str, dict[str, Any]]] = []
-        self.threads = [threading.Thread(target=self.run_client, args=[random.Random(seed + i)], daemon=True)
+        self.threads = [threading.Thread(target=self.run_client, args=[random.Random(seed + i), self.gates[i]], daemon=True)
                         for i in range(CLIENTS)]
 
     def record_call(self, request: BaseHTTPRequestHandler, _: bytes) -> tuple[int, dict[str, str], bytes]:
@@ -86,26 +91,39 @@ class Workload:
         saga = {"xid": key, "steps": [{"actionUrl": f"http://{self.participant}/debit"}]}
         return "/transaction/saga", dice.choice([key, ""]), saga
 
-    def run_client(self, dice: random.Random) -> None:
+    def set_repeating(self, only_repeats: bool) -> None:
+        """Also waits for the requests in progress."""
+        self.only_repeats = only_repeats
+        for gate in self.gates:
+            with gate:
+                pass
+
+    def run_client(self, dice: random.Random, gate: threading.Lock) -> None:
         while not self.stopping.wait(0.02):
-            repeats = bool(self.sent) and dice.random() < 0.4
-            path, key, body = dice.choice(self.sent[-dice.choice([10, 100000]):]) if repeats else self.make_request(dice)
-            side, started = dice.randrange(2), time.monotonic()
-            status, text = dice.choice(self.clusters[side].nodes).request(
-                "POST", f"/api/v1{path}", body, {"X-Assent-Namespace": NAMESPACE, **({"Idempotency-Key": key} if key else {})})
-            if not repeats:
-                self.sent.append((path, key, body))
-            if status not in (0, 200, 410, 503, 504):
-                self.history.unexpected.append(f"{path}: {status} {text}")
-            if status != 200:
-                continue
-            self.history.repetitions += repeats
-            if not repeats:
-                self.history.accepted.append((started, time.monotonic(), side))
-            if body:
-                self.history.acknowledged.add(body["xid"])
-            else:
-                self.history.numbers[key].add(json.loads(text)["data"]["first"])
+            with gate:
+                self.send_request(dice)
+
+    def send_request(self, dice: random.Random) -> None:
+        repeats = bool(self.sent) and (self.only_repeats or dice.random() < 0.4)
+        path, key, body = dice.choice(self.sent[-dice.choice([10, 100000]):]) if repeats else self.make_request(dice)
+        if self.only_repeats and not (body["xid"] in self.history.acknowledged if body else key in self.history.numbers):
+            return
+        side, started = dice.randrange(2), time.monotonic()
+        status, text = dice.choice(self.clusters[side].nodes).request(
+            "POST", f"/api/v1{path}", body, {"X-Assent-Namespace": NAMESPACE, **({"Idempotency-Key": key} if key else {})})
+        if not repeats:
+            self.sent.append((path, key, body))
+        if status not in (0, 200, 410, 503, 504):
+            self.history.unexpected.append(f"{path}: {status} {text}")
+        if status != 200:
+            return
+        self.history.repetitions += repeats
+        if not repeats:
+            self.history.accepted.append((started, time.monotonic(), side))
+        if body:
+            self.history.acknowledged.add(body["xid"])
+        else:
+            self.history.numbers[key].add(json.loads(text)["data"]["first"])
 
 
 class Mover:
@@ -182,6 +200,47 @@ class Mover:
         self.repeat_command(source)
 
 
+def restore_cluster(cluster: Cluster) -> None:
+    for node in cluster.nodes:
+        node.kill()
+    for node in cluster.nodes:
+        shutil.rmtree(node.data)
+        node.restore(cluster.folder / "backup", "--hold-namespaces")
+    cluster.start()
+
+
+def move_and_restore(workload: Workload, mover: Mover, source: int, lost: int, is_backup_older: bool) -> None:
+    """A restore loses the new work that its cluster has accepted since the backup, so clients only repeat requests from
+    before the backup until the repair.  An older backup of the source is the exception: the target has all that followed."""
+    history, cluster = workload.history, workload.clusters[lost]
+
+    def back_up() -> None:
+        until(lambda: cluster.ctl("snapshot", "save", str(cluster.folder / "backup")).returncode == 0, "it is saved")
+
+    if is_backup_older:
+        back_up()
+    await_acceptance(history, source)
+    workload.set_repeating(lost != source)
+    history.moves.append((time.monotonic(), 1 - source))
+    mover.is_sealed = False
+    mover.repeat_command(source)
+    if not is_backup_older:
+        back_up()
+    restore_cluster(cluster)
+    history.restores += 1
+    time.sleep(2)  # for the clients to try the restored cluster
+    mover.passed.clear()
+    for row in cluster.call("GET", "/transactions?outcome=IN_DOUBT", None, NAMESPACE)["transactions"]:
+        cluster.call("POST", f"/transaction/{row['xid']}/force", {"by": "jepsen", "reason": "it has ended since"}, NAMESPACE)
+    if is_backup_older:
+        mover.repeat_command(source, "--force")
+    cluster.call("POST", "/namespace/confirm", {"all": True})
+    until(lambda: cluster.ctl("clock", "advance").returncode == 0, "the counters are advanced")
+    until(lambda: cluster.ctl("settings", "set", "presumeAbort:=true", "--reason", "restored").returncode == 0, "it is set")
+    workload.set_repeating(False)
+    await_acceptance(history, 1 - source)
+
+
 def check_history(history: History, owner: Cluster) -> list[str]:
     """No saga runs twice or is lost, no number repeats, and once the target of a move has accepted, the source does not."""
     faults = list(history.unexpected)
@@ -234,15 +293,22 @@ def main() -> int:
             await_acceptance(history, move % 2)
             mover.move_namespace(move % 2, abandons=move % 3 == 0)
             print(f"move {move + 1}: {history.kills} kills so far", flush=True)
-        owner = clusters[options.moves % 2]
-        await_acceptance(history, options.moves % 2)
+        source = options.moves % 2
+        await_acceptance(history, source)
+        for is_source_lost, is_backup_older in (True, True), (False, True), (True, False), (False, False):
+            move_and_restore(workload, mover, source, source if is_source_lost else 1 - source, is_backup_older)
+            print(f"restore of the {'source' if is_source_lost else 'target'} from {'before' if is_backup_older else 'after'} "
+                  f"a move: {history.kills} kills so far", flush=True)
+            source = 1 - source
+        owner = clusters[source]
         workload.stopping.set()
         for thread in workload.threads:
             thread.join()
         until(lambda: owner.call("GET", "/namespace", None, NAMESPACE)["unfinished"] == 0, "all sagas end")
         faults = check_history(history, owner)
     print(*faults[:20], f"seed {options.seed}: {len(history.calls)} sagas, {len(history.numbers)} numbers, "
-          f"{history.repetitions} repetitions, {history.kills} kills, {len(faults)} faults", sep="\n")
+          f"{history.repetitions} repetitions, {history.kills} kills, {history.restores} restores, {len(faults)} faults",
+          sep="\n")
     return 1 if faults else 0
 
 

@@ -2,13 +2,18 @@
  *
  * A transfer has a way: "commit"; "refuse" (MariaDB has no such account, after PostgreSQL has done its
  * half); "vanish" (the application dies before it commits); and in XA "trace" (PostgreSQL's transaction
- * number goes with the branch) and "finish" (the application commits the branches itself). */
+ * number goes with the branch), "finish" (the application commits the branches itself) and "split" (it dies
+ * after the first of them).  Only its business types write guard rows in XA. */
 #include <stdio.h>
 #include <string.h>
 
 #include "money.h"
 
 #define SERIALIZATION_RETRIES 10
+/* A split transfer is undecided for so long, and then half committed until the leader takes over.  So a
+ * backup may hold the former state, and the cluster may be lost in the latter. */
+#define SPLIT_UNDECIDED_MS 4000
+#define SPLIT_FINISH_MS    20000
 
 const char *const money_mode_names[MONEY_MODES] = {"xa", "xa-sql", "at", "at-sql", "tcc", "saga", "seata-xa"};
 
@@ -172,6 +177,18 @@ static void finish_branches(struct transfer *t, const json_t *begun, void *kept[
         json_decref(post(t, "/api/v1/transaction/finished", json_object()));
 }
 
+static void commit_first_branch(struct transfer *t, const json_t *begun, void *kept[BANKS])
+{
+    struct database *const *databases = t->money->banks.databases;
+    database_release(databases[1], kept[1], false);
+    nap_ms(SPLIT_UNDECIDED_MS);
+    json_decref(post(t, "/api/v1/transaction/commit", json_pack("{s:i}", "finishMs", SPLIT_FINISH_MS)));
+    database_release(databases[0], kept[0],
+                     strcmp(json_string_value(t->done->value), "COMMITTING") == 0 &&
+                         database_xa(databases[0], kept[0], DATABASE_XA_COMMIT, get_prepared_id(begun, 0)) ==
+                             0);
+}
+
 static void transfer_xa(struct transfer *t)
 {
     void *kept[BANKS] = {NULL};
@@ -185,6 +202,8 @@ static void transfer_xa(struct transfer *t)
         prepared = (kept[i] = prepare_with_retries(t, i, get_prepared_id(begun, i))) != NULL;
     if (prepared && is_way(t, "finish")) {
         finish_branches(t, begun, kept);
+    } else if (prepared && is_way(t, "split")) {
+        commit_first_branch(t, begun, kept);
     } else {
         for (int i = 0; i < BANKS; i++) /* MariaDB keeps the branch from others while its session lasts */
             database_release(t->money->banks.databases[i], kept[i], i != DATABASE_MARIADB);

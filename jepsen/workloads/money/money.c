@@ -151,7 +151,7 @@ static bool find_old_xid(struct money *m, uint32_t *number)
     return true;
 }
 
-static const char *choose_way(struct run *r, enum money_mode mode)
+static const char *choose_way(struct run *r, const struct money *m, enum money_mode mode)
 {
     const uint64_t luck = run_random(r, 200);
     const bool by_application =
@@ -160,6 +160,8 @@ static const char *choose_way(struct run *r, enum money_mode mode)
         return "refuse";
     if (luck == 30 && by_application)
         return "vanish";
+    if (luck >= 180 && mode == MONEY_XA && m->has_careless_operator)
+        return "split";
     if (luck >= 100 && mode == MONEY_XA)
         return luck < 150 ? "trace" : "finish";
     return "commit";
@@ -181,7 +183,7 @@ static void ask_transfer(struct run *r, struct money *m, struct op *invoke)
         tenants_n++;
     const struct tenant *tenant = &e->tenants[number % tenants_n];
     const bool names_xid = tenant->prefix != NULL && mode != MONEY_SEATA;
-    const char *way = choose_way(r, mode);
+    const char *way = choose_way(r, m, mode);
     const int from = (int)run_random(r, LEDGER_ACCOUNTS), amount = 1 + (int)run_random(r, 100),
               to = strcmp(way, "refuse") == 0 ? LEDGER_ACCOUNTS : (int)run_random(r, LEDGER_ACCOUNTS);
     snprintf(name, sizeof name, "t%u", ++m->transfers);
