@@ -17,7 +17,7 @@ import sys
 import textwrap
 from collections import Counter
 from pathlib import Path
-from typing import Any, Dict, Iterable, List, Sequence
+from typing import Any, Dict, Iterable, List, Sequence, Tuple
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from nodes import Cluster  # noqa: E402
@@ -54,20 +54,23 @@ def options(assentd: str) -> str:
 
 
 def commands(assentctl: str) -> str:
-    """The list of commands in --help is left out, and a paragraph that several commands have is printed once."""
+    """One section for each first word.  A paragraph that several commands have is printed once, as a note."""
     general = re.sub(r"(?s)\n  status .*\n(?=exit: )", "\n", output(assentctl, "--help"))
     texts = [text.strip().split("\n\n")
              for text in re.split(r"^(?=usage: )", output(assentctl, "help", "--all"), flags=re.MULTILINE)[1:]]
     counts = Counter(paragraph for text in texts for paragraph in text)
     shared = [paragraph for paragraph, count in counts.items() if count > 1 and len(paragraph.split()) > 10]
+    groups: Dict[str, List[str]] = {}
+    for usage, *paragraphs in texts:
+        notes = [f"note {i}" for i, paragraph in enumerate(shared, 1) if paragraph in paragraphs]
+        own = [paragraph for paragraph in paragraphs if paragraph not in shared]
+        own += [f"See {', '.join(notes)}."] if notes else []
+        entry = usage.removeprefix("usage: ") + "\n" + textwrap.indent("\n\n".join(own), "    ")
+        groups.setdefault(usage.split()[2], []).append(entry)
     parts = [f"```\n{general}```"]
-    for text in texts:
-        name = re.findall(r"^usage: assentctl((?: [a-z][a-z-]*)+)", text[0])[0]
-        own = "\n\n".join(paragraph for paragraph in text if paragraph not in shared)
-        notes = [f"[note {i}](#note-{i})" for i, paragraph in enumerate(shared, 1) if paragraph in text]
-        parts += [f"##{name}\n\n```\n{own}\n```", *([f"See {', '.join(notes)}."] if notes else [])]
+    parts += [f"## {name}\n\n```\n" + "\n\n".join(entries) + "\n```" for name, entries in groups.items()]
     parts += [f"## Note {i}\n\n```\n{paragraph}\n```" for i, paragraph in enumerate(shared, 1)]
-    return page("assentctl", "The command-line client.", "\n\n".join(parts))
+    return page("assentctl", "The command-line client. The [notes](#note-1) are at the end.", "\n\n".join(parts))
 
 
 def errors(sources: Path) -> str:
@@ -122,8 +125,13 @@ def fields(api: Dict[str, Any], operation: Dict[str, Any]) -> str:
 
 
 def routes(api: Dict[str, Any]) -> str:
-    rows = [(f"`{method.upper()} {path}`", " ".join(filter(None, (operation["summary"], operation.get("description")))),
-             fields(api, operation)) for path, methods in api["paths"].items() for method, operation in methods.items()]
+    """Routes with the same purpose and fields share a row."""
+    synonyms: Dict[Tuple[str, str], List[str]] = {}
+    for path, methods in api["paths"].items():
+        for method, operation in methods.items():
+            purpose = " ".join(filter(None, (operation["summary"], operation.get("description"))))
+            synonyms.setdefault((purpose, fields(api, operation)), []).append(f"`{method.upper()} {path}`")
+    rows = [(", ".join(names), *description) for description, names in synonyms.items()]
     return page("HTTP routes", "Required fields are bold. [HTTP API](http-api.md) explains the conventions. "
                 "`/api/v1/openapi.json` has the types, bounds and responses.", table(("route", "purpose", "fields"), rows))
 
