@@ -11,6 +11,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import assent.jta.AssentJta;
 import assent.jta.internal.Jdbc;
 import assent.spring.StarterTest.Account;
+import assent.spring.internal.boot.AssentProperties;
 import assent.test.World;
 import com.zaxxer.hikari.HikariDataSource;
 import io.micrometer.core.instrument.simple.SimpleMeterRegistry;

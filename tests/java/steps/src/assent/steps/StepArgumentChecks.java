@@ -7,7 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import assent.client.Guard;
-import assent.spring.steps.Comparison;
+import assent.spring.internal.Comparison;
 import assent.steps.LibraryTest.Basket;
 import assent.steps.LibraryTest.Quote;
 import java.nio.ByteBuffer;

@@ -2,6 +2,7 @@ package assent.client;
 
 import com.fasterxml.jackson.databind.util.RawValue;
 import java.lang.System.Logger.Level;
+import java.net.URL;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.security.MessageDigest;

@@ -6,9 +6,22 @@ import assent.client.internal.GuardBegin;
 import assent.client.internal.OwnSql;
 import assent.client.internal.Warnings;
 import assent.jta.internal.DoubtPolicy;
-import assent.jta.internal.EscapeLog;
 import assent.jta.internal.Framework;
-import assent.jta.internal.OpenManagers;
+import assent.jta.internal.cluster.EscapeLog;
+import assent.jta.internal.cluster.Nesting;
+import assent.jta.internal.cluster.Reporter;
+import assent.jta.internal.cluster.Resource;
+import assent.jta.internal.engine.Branch;
+import assent.jta.internal.engine.Completion;
+import assent.jta.internal.engine.GlobalTransaction;
+import assent.jta.internal.engine.GuardedCall;
+import assent.jta.internal.engine.LocalStep;
+import assent.jta.internal.engine.Pool;
+import assent.jta.internal.engine.PoolDataSource;
+import assent.jta.internal.engine.Recovery;
+import assent.jta.internal.engine.Statistics;
+import assent.jta.internal.engine.TableWatch;
+import assent.jta.internal.engine.UnseenWrites;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.InvalidTransactionException;
@@ -55,7 +68,7 @@ import org.apache.geronimo.transaction.manager.TransactionManagerImpl;
  */
 public final class AssentJta
         implements TransactionManager, UserTransaction, TransactionSynchronizationRegistry, AutoCloseable {
-    static final System.Logger LOG = System.getLogger("assent.jta");
+    public static final System.Logger LOG = System.getLogger("assent.jta");
     /** Geronimo's clock advances once a second, so its own timeout must come well after ours. */
     private static final long GERONIMO_SLACK_MS = 60_000;
 
@@ -529,19 +542,19 @@ public final class AssentJta
         }
     }
 
-    GlobalTransaction currentTransaction() {
+    public GlobalTransaction currentTransaction() {
         TransactionImpl delegate = (TransactionImpl) geronimo.getTransaction();
         return delegate == null ? null : (GlobalTransaction) delegate.getResource(GlobalTransaction.class);
     }
 
     /** Its {@code close()} gives the thread its earlier transaction back. */
-    interface Association extends AutoCloseable {
+    public interface Association extends AutoCloseable {
         @Override
         void close() throws SystemException;
     }
 
     /** For the commit of a suspended transaction, whose {@code beforeCompletion()} callbacks must run within it. */
-    Association associate(GlobalTransaction transaction) throws SystemException {
+    public Association associate(GlobalTransaction transaction) throws SystemException {
         if (currentTransaction() == transaction || !transaction.isActive()) {
             return () -> { };
         }
@@ -565,13 +578,13 @@ public final class AssentJta
     }
 
     /** The thread's transaction if work can still join it, or null. */
-    GlobalTransaction activeTransaction() {
+    public GlobalTransaction activeTransaction() {
         GlobalTransaction transaction = currentTransaction();
         return transaction != null && transaction.isActive() ? transaction : null;
     }
 
     /** The transaction in which a step or a request of this thread takes part, or null. */
-    GlobalTransaction callingTransaction() {
+    public GlobalTransaction callingTransaction() {
         GlobalTransaction transaction = activeTransaction();
         if (transaction != null && transaction.completion.step() != null) {
             return transaction.completion.step().caller();
@@ -579,11 +592,11 @@ public final class AssentJta
         return transaction != null && (transaction.guarded == null || transaction.guarded.mayBeInMethod()) ? transaction : null;
     }
 
-    void setCallerCheck(Supplier<String> check) {
+    public void setCallerCheck(Supplier<String> check) {
         callerCheck = check;
     }
 
-    void noteSteps() {
+    public void noteSteps() {
         hasSteps = true;
     }
 
@@ -592,7 +605,7 @@ public final class AssentJta
         return hasSteps && resources.values().stream().allMatch(Resource::seemsUnregistered);
     }
 
-    AssentClient client() {
+    public AssentClient client() {
         return client;
     }
 
@@ -600,15 +613,15 @@ public final class AssentJta
         return defaultTimeout;
     }
 
-    Recovery recovery() {
+    public Recovery recovery() {
         return recovery;
     }
 
-    UnseenWrites unseenWrites() {
+    public UnseenWrites unseenWrites() {
         return unseenWrites;
     }
 
-    Statistics statistics() {
+    public Statistics statistics() {
         return statistics;
     }
 
@@ -627,7 +640,7 @@ public final class AssentJta
         return resource;
     }
 
-    Resource findResource(String name) {
+    public Resource findResource(String name) {
         return resources.get(name);
     }
 
@@ -635,19 +648,19 @@ public final class AssentJta
         closers.add(closer);
     }
 
-    Future<?> schedule(Runnable task, Duration delay) {
+    public Future<?> schedule(Runnable task, Duration delay) {
         return timers.schedule(task, delay.toMillis(), TimeUnit.MILLISECONDS);
     }
 
-    void sendLater(Runnable report) {
+    public void sendLater(Runnable report) {
         reporter.add(report);
     }
 
-    static SystemException systemError(String message, Exception cause) {
+    public static SystemException systemError(String message, Exception cause) {
         return (SystemException) new SystemException(message).initCause(cause);
     }
 
-    static ThreadFactory daemons(String job) {
+    public static ThreadFactory daemons(String job) {
         return task -> {
             Thread thread = new Thread(task, "assent-" + job);
             thread.setDaemon(true);

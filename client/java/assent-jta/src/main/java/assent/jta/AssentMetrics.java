@@ -1,5 +1,7 @@
 package assent.jta;
 
+import assent.jta.internal.engine.PoolDataSource;
+import assent.jta.internal.engine.Statistics;
 import io.micrometer.core.instrument.FunctionCounter;
 import io.micrometer.core.instrument.FunctionTimer;
 import io.micrometer.core.instrument.Gauge;

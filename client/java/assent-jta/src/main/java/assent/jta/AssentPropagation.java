@@ -5,6 +5,14 @@ import assent.client.OutcomeUnknownException;
 import assent.client.TransactionState;
 import assent.client.internal.CallThreads;
 import assent.jta.internal.DoubtPolicy;
+import assent.jta.internal.cluster.Children;
+import assent.jta.internal.cluster.Invitation;
+import assent.jta.internal.cluster.Nesting;
+import assent.jta.internal.engine.Completion;
+import assent.jta.internal.engine.GlobalTransaction;
+import assent.jta.internal.engine.TableWatch;
+import assent.jta.internal.engine.UnseenWrites;
+import assent.jta.internal.sql.Savepoints;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.NotSupportedException;
@@ -69,7 +77,7 @@ public final class AssentPropagation {
         this.keys = parseKeys(keys);
     }
 
-    static List<byte[]> parseKeys(List<String> texts) {
+    public static List<byte[]> parseKeys(List<String> texts) {
         List<byte[]> keys = texts.stream().map(key -> key.strip().getBytes(StandardCharsets.UTF_8)).toList();
         if (keys.isEmpty() || keys.stream().anyMatch(key -> key.length < KEY_BYTES_MIN)) {
             throw new IllegalArgumentException("assent.propagation.key: set it to a secret of at least " + KEY_BYTES_MIN

@@ -3,6 +3,14 @@ package assent.spring;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
+import assent.spring.internal.BootClasses;
+import assent.spring.internal.Mappers;
+import assent.spring.internal.joined.JoinedMethods;
+import assent.spring.internal.jpa.ChangedSessions;
+import assent.spring.internal.jpa.EntityManagers;
+import assent.spring.internal.jpa.HibernateInternals;
+import assent.spring.internal.jpa.Views;
+import assent.spring.internal.pools.ForeignScope;
 import assent.spring.web.JoinedSynchronizations;
 import assent.spring.web.SpringInternals;
 import jakarta.transaction.NotSupportedException;
@@ -416,7 +424,7 @@ public class AssentTransactionManager extends JtaTransactionManager implements B
     }
 
     /** An entity may have been changed only for display. {@code method} may be null. */
-    static void reportDroppedChanges(AssentJta jta, String method) {
+    public static void reportDroppedChanges(AssentJta jta, String method) {
         jta.reportDoubt(DoubtfulWork.READ_ONLY, (method == null ? "a transaction" : method) + " is readOnly, so the changes of "
                 + "its entities are dropped, while its SQL, steps and requests commit. Remove readOnly, or detach an entity "
                 + "before changing it for display");

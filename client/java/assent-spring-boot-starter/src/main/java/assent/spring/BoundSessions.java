@@ -12,7 +12,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * Records the sessions that Spring has bound to a transaction, just before it closes them. Their flush at the commit is intended.
  * This class is loaded only if JPA is present.
  */
-record BoundSessions(AssentJta jta) implements TransactionSynchronization {
+public record BoundSessions(AssentJta jta) implements TransactionSynchronization {
     @Override
     public int getOrder() {
         return Ordered.HIGHEST_PRECEDENCE;
@@ -29,7 +29,7 @@ record BoundSessions(AssentJta jta) implements TransactionSynchronization {
     }
 
     /** False if Spring does not end the thread's transaction. */
-    static boolean lacks(AssentJta jta, Object session) {
+    public static boolean lacks(AssentJta jta, Object session) {
         return TransactionSynchronizationManager.isSynchronizationActive()
                 && jta.getResource(BoundSessions.class) instanceof List<?> bound && !bound.contains(session);
     }

@@ -2,6 +2,7 @@ package assent.spring;
 
 import assent.jta.AssentJta;
 import assent.jta.internal.Jdbc;
+import assent.spring.internal.pools.ForeignPools;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;

@@ -2,6 +2,7 @@ package assent.spring;
 
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
+import assent.spring.internal.jpa.DirtyValues;
 import java.util.IdentityHashMap;
 import java.util.Map;
 import java.util.stream.IntStream;
@@ -25,7 +26,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * that is read-only or needs a manual flush. Hibernate announces neither in time, so the entities are remembered when they are
  * loaded. This class is loaded only if Hibernate is present.
  */
-final class ClearedEntities implements TransactionSynchronization {
+public final class ClearedEntities implements TransactionSynchronization {
     /** A batch clears its session to save memory. */
     private static final int ENTITIES_MAX = 1000;
 
@@ -83,7 +84,7 @@ final class ClearedEntities implements TransactionSynchronization {
     }
 
     /** For the library, which imitates the end of a method's own transaction. */
-    static void clearQuietly(Session session) {
+    public static void clearQuietly(Session session) {
         ClearedEntities watch = findRegistered(session);
         if (watch != null) {
             watch.loaded.clear();

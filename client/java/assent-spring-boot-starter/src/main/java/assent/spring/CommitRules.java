@@ -15,8 +15,8 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * Reports each method that fails and asks for a commit by {@code noRollbackFor}, and shows each exception to the transaction's
  * {@link FailureObserver}s. A manager sees neither, but Spring consults the rules of a method that has failed.
  */
-record CommitRules(TransactionAttributeSource target, Consumer<String> listener) implements TransactionAttributeSource {
-    static void watch(ListableBeanFactory beans, Consumer<String> listener) {
+public record CommitRules(TransactionAttributeSource target, Consumer<String> listener) implements TransactionAttributeSource {
+    public static void watch(ListableBeanFactory beans, Consumer<String> listener) {
         for (TransactionInterceptor each : beans.getBeansOfType(TransactionInterceptor.class, false, false).values()) {
             if (each.getTransactionAttributeSource() != null) {
                 each.setTransactionAttributeSource(new CommitRules(each.getTransactionAttributeSource(), listener));

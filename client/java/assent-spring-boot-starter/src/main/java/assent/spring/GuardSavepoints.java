@@ -7,7 +7,7 @@ import java.util.HashSet;
 import java.util.Set;
 
 /** Finds the savepoints of a local transaction that separate guard rows from their work. */
-final class GuardSavepoints {
+public final class GuardSavepoints {
     /** Whether a savepoint has been set since the guard's latest statement, and whether one like that has rolled back. */
     private boolean hasInnerSavepoint;
     private boolean hasUndoneWork;
@@ -19,17 +19,17 @@ final class GuardSavepoints {
     private final Set<Object> staleBatches = new HashSet<>();
     private boolean hasRunStaleEntry;
 
-    void noteGuardStatement() {
+    public void noteGuardStatement() {
         hasInnerSavepoint = false;
         hasUndoneGuard = false;
     }
 
     /** Of a statement of the application. */
-    void noteResult(String sql, Object result) {
+    public void noteResult(String sql, Object result) {
         hasUnguardedWrite |= hasUndoneGuard && Jdbc.seemsToWrite(sql, result);
     }
 
-    void noteSavepoint(boolean isRollback) {
+    public void noteSavepoint(boolean isRollback) {
         staleBatches.addAll(isRollback ? newBatches : Set.of());
         newBatches.clear();
         if (isRollback) {
@@ -41,7 +41,7 @@ final class GuardSavepoints {
     }
 
     /** {@code method} ends with "Batch". A pool may reuse a closed statement, so {@code batch} stands for one use. */
-    void noteBatch(Object batch, String method) {
+    public void noteBatch(Object batch, String method) {
         if (method.equals("addBatch")) {
             newBatches.add(batch);
         } else {

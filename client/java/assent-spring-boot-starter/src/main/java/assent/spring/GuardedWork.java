@@ -12,6 +12,10 @@ import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.WriteRule;
+import assent.spring.internal.BootClasses;
+import assent.spring.internal.jpa.ChangedSessions;
+import assent.spring.internal.pools.ForeignPools;
+import assent.spring.internal.pools.LocalScope;
 import assent.spring.web.SpringInternals;
 import assent.spring.web.SpringInternals.RunningMethod;
 import java.sql.Connection;
@@ -31,7 +35,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * Checks that a transaction which commits guard rows also contains their work, whoever has begun it. A listener has no filter
  * that marks its beginning and end, so a write counts as its own if the calls that have led to it are on the stack.
  */
-final class GuardedWork {
+public final class GuardedWork {
     /** After a message. Each costs a walk of the stack, and the thread may have turned to other work. */
     private static final int CHECKED_STATEMENTS = 100;
     private static final Set<String> ACTIONS = Set.of("action", "try");
@@ -92,7 +96,7 @@ final class GuardedWork {
     }
 
     /** The work of one transaction, which may have entered the guard for a whole batch. */
-    final class Work implements TransactionSynchronization, WriteRule {
+    public final class Work implements TransactionSynchronization, WriteRule {
         /** Whether its connection is watched. */
         final boolean isSeen;
 
@@ -126,7 +130,7 @@ final class GuardedWork {
             this.expectsWrite = isSeen && HandlerWatch.CURRENT.get() == HandlerWatch.NONE && ACTIONS.contains(call.op());
         }
 
-        boolean hasCommitted() {
+        public boolean hasCommitted() {
             return hasCommitted;
         }
 
@@ -291,7 +295,7 @@ final class GuardedWork {
         return xid != null && branch != null && committedCalls.swap(xid, branch, null) != null;
     }
 
-    Work findWork() {
+    public Work findWork() {
         return threads.get().findOpen();
     }
 
@@ -299,20 +303,20 @@ final class GuardedWork {
         return threads.get().lacksCommit;
     }
 
-    void noteBean(Object bean) {
+    public void noteBean(Object bean) {
         if (HAS_ENTITIES) {
             lostUpdates.noteBean(bean);
         }
     }
 
     /** Otherwise that begins with the first guarded call. {@code jta} may be null. */
-    void watchEntities(AssentJta jta) {
+    public void watchEntities(AssentJta jta) {
         if (HAS_ENTITIES) {
             lostUpdates.start(jta);
         }
     }
 
-    void noteKeptWork(String method) {
+    public void noteKeptWork(String method) {
         Work open = threads.get().findOpen();
         if (open != null && open.isEffect && open.isCurrent() && (open.hasWritten || hasChangedEntities())) {
             open.keeper = method;
@@ -369,12 +373,12 @@ final class GuardedWork {
     }
 
     /** The thread's next statement runs on this connection, or on one that is known to be outside if it is null. */
-    void noteConnection(Object connection) {
+    public void noteConnection(Object connection) {
         threads.get().connection = connection;
     }
 
     /** Before a statement on a pool other than assent's. Its method would have had a transaction of its own without the guard. */
-    void checkMethod(Connection target) throws SQLException {
+    public void checkMethod(Connection target) throws SQLException {
         Work work = isOnGuardConnection() && OwnSql.find() == null ? findWork() : null;
         RunningMethod method = work != null && work.isEffect && !work.hasCommitted ? SpringInternals.findRunningMethod() : null;
         if (method != null && !method.equals(work.checkedMethod)) {
@@ -395,7 +399,7 @@ final class GuardedWork {
     }
 
     /** {@code connection} is null if it belongs to a pool of assent. */
-    void noteEnd(Object connection, String method) {
+    public void noteEnd(Object connection, String method) {
         ThreadState thread = threads.get();
         thread.lacksCommit &= connection != thread.guardConnection || method.equals("rollback");
         if (!thread.isInPlainTransaction || thread.hasPlainEnd || connection != thread.guardConnection) {

@@ -4,9 +4,9 @@ import assent.client.AssentException;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy.Refusal;
-import assent.jta.internal.EscapeLog;
 import assent.jta.internal.Jdbc;
 import assent.jta.internal.WorkerWrites;
+import assent.jta.internal.cluster.EscapeLog;
 import assent.spring.web.SpringInternals;
 import java.lang.reflect.Field;
 import java.util.concurrent.ScheduledExecutorService;
@@ -26,7 +26,7 @@ import org.springframework.util.ReflectionUtils;
  * A transaction that has handed work to other threads. Their writes fail it if it is that of a step, and otherwise flag its
  * rollback. A step that has committed lets them pass, because its compensation will assume that they have happened.
  */
-final class Handover implements WorkerWrites.Origin, TransactionSynchronization {
+public final class Handover implements WorkerWrites.Origin, TransactionSynchronization {
     private static final int OPEN = -2;
     private static final int ENDING = -1;
     private static final int REGISTRAR_FRAMES = 20;
@@ -84,7 +84,7 @@ final class Handover implements WorkerWrites.Origin, TransactionSynchronization 
     }
 
     /** That of the thread's transaction, or null if Spring does not know the transaction. */
-    static Handover find(AssentJta jta, EscapeLog escapes) {
+    public static Handover find(AssentJta jta, EscapeLog escapes) {
         if (!TransactionSynchronizationManager.isSynchronizationActive()) {
             return null;
         }
@@ -128,7 +128,7 @@ final class Handover implements WorkerWrites.Origin, TransactionSynchronization 
      * If the bean is one of Spring's executors, its tasks get their origin. A full executor may run a task within its caller's
      * transaction, which {@code isInScope} shows.
      */
-    static void decorateExecutor(Object bean, WorkerWrites workers, BooleanSupplier isInScope) {
+    public static void decorateExecutor(Object bean, WorkerWrites workers, BooleanSupplier isInScope) {
         if (bean instanceof TaskScheduler) {
             decorateScheduler(bean, task -> {
                 WorkerWrites.Origin origin = captureScheduled(workers, isInScope);

@@ -10,7 +10,7 @@ import org.springframework.transaction.support.TransactionSynchronization;
  * Warns if a JTA transaction rolls back after a local manager has committed a write within it. Like one with
  * {@code REQUIRES_NEW}, that write may be meant to stay, so it is neither refused nor flagged.
  */
-record LocalWrite(AssentJta jta, String pool) implements TransactionSynchronization {
+public record LocalWrite(AssentJta jta, String pool) implements TransactionSynchronization {
     @Override
     public void afterCommit() {
         if (!jta.isActive()) {

@@ -4,6 +4,7 @@ import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.DoubtPolicy.Refusal;
+import assent.spring.internal.jpa.ChangedSessions;
 import assent.spring.steps.StaleEntities;
 import jakarta.persistence.EntityManagerFactory;
 import java.util.ArrayList;

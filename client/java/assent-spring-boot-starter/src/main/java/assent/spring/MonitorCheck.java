@@ -31,7 +31,7 @@ import org.springframework.util.ReflectionUtils;
  * that takes part in the transaction of a joined request, a step or the guard. The question pauses the JVM, so it follows a
  * method's first calls, and then at most one call a second.
  */
-final class MonitorCheck {
+public final class MonitorCheck {
     /** The classes that begin those transactions, and the classes that begin any. */
     static final String LIBRARY = "assent\\.(?:client\\.SpringTransaction|spring\\.(?:web\\.JoinFilter|steps\\.StepScope))";
     static final String CALLERS = LIBRARY + "|org\\.springframework\\.transaction\\..*";
@@ -58,7 +58,7 @@ final class MonitorCheck {
     }
 
     /** Call it within the block. {@code name} may be null. */
-    void check(AssentJta jta, String name) {
+    public void check(AssentJta jta, String name) {
         check(name, false, new Reporter(jta::reportDoubt, jta::reportListedDoubt,
                 jta.doubtPolicy()::doubtCommit, jta::checkAtCommit));
     }

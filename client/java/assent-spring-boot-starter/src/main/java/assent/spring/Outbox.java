@@ -6,8 +6,15 @@ import assent.client.Payload;
 import assent.client.Step;
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
+import assent.jta.OpenManagers;
 import assent.jta.internal.DoubtPolicy;
-import assent.jta.internal.OpenManagers;
+import assent.spring.internal.BootClasses;
+import assent.spring.internal.boot.AssentProperties;
+import assent.spring.internal.jpa.EntityManagers;
+import assent.spring.internal.outbox.OutboxCommits;
+import assent.spring.internal.outbox.OutboxEntityManagers;
+import assent.spring.internal.outbox.OutboxJson;
+import assent.spring.internal.pools.LocalScope;
 import assent.spring.web.SpringInternals;
 import jakarta.transaction.Status;
 import jakarta.transaction.Synchronization;
@@ -66,7 +73,7 @@ public class Outbox implements ApplicationContextAware, SmartInitializingSinglet
     private volatile SingletonSupplier<Function<Object, String>> json = SingletonSupplier.of(() -> Payload::writeJson);
 
     /** The values of {@code assent.outbox-unlocked}; see {@link OutboxLocks}. */
-    enum Unlocked { WARN, FAIL, ALLOW }
+    public enum Unlocked { WARN, FAIL, ALLOW }
 
     /** {@code resource} is the name under which the database of {@code dataSource} is registered. */
     public Outbox(AssentClient client, String resource, DataSource dataSource) {

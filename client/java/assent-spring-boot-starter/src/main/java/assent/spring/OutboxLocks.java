@@ -1,6 +1,8 @@
 package assent.spring;
 
 import assent.jta.AssentJta;
+import assent.spring.internal.jpa.EntityManagers;
+import assent.spring.internal.pools.LocalScope;
 import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.Arrays;

@@ -2,6 +2,7 @@ package assent.spring;
 
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
+import assent.spring.internal.pools.SpringFramework;
 import java.lang.ref.WeakReference;
 import java.util.ArrayList;
 import java.util.List;

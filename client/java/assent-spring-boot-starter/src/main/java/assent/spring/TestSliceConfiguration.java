@@ -1,5 +1,6 @@
 package assent.spring;
 
+import assent.spring.internal.BootClasses;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
 import org.springframework.context.annotation.Conditional;

@@ -1,7 +1,12 @@
 package assent.spring;
 
 import assent.jta.AssentJta;
-import assent.jta.internal.OpenManagers;
+import assent.jta.OpenManagers;
+import assent.spring.internal.BootClasses;
+import assent.spring.internal.boot.AssentProperties;
+import assent.spring.internal.jpa.RoutedEntities;
+import assent.spring.internal.pools.ForeignPools;
+import assent.spring.internal.pools.SpringFramework;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
 import java.util.Map;

@@ -2,6 +2,7 @@ package assent.spring;
 
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
+import assent.spring.internal.pools.SpringFramework;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -9,7 +10,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * Warns if the transaction of a further manager rolls back after a write to a pool of assent has committed within it. The
  * application may mean to leave that write out, so it is neither refused nor flagged.
  */
-final class UncoveredWrite implements TransactionSynchronization {
+public final class UncoveredWrite implements TransactionSynchronization {
     private final AssentJta jta;
     private boolean hasCommitted;
 
@@ -18,7 +19,7 @@ final class UncoveredWrite implements TransactionSynchronization {
     }
 
     /** Call it outside JTA. Null unless the thread has a transaction. */
-    static UncoveredWrite find(AssentJta jta) {
+    public static UncoveredWrite find(AssentJta jta) {
         if (!SpringFramework.hasSpringTransaction()) {
             return null;
         }
@@ -32,7 +33,7 @@ final class UncoveredWrite implements TransactionSynchronization {
         return watch;
     }
 
-    void noteCommit() {
+    public void noteCommit() {
         hasCommitted = true;
     }
 

@@ -12,6 +12,11 @@ import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.DoubtPolicy.Refusal;
 import assent.jta.internal.MissedIncrements;
 import assent.jta.internal.WriteRule;
+import assent.spring.internal.BootClasses;
+import assent.spring.internal.boot.AssentProperties;
+import assent.spring.internal.jpa.ChangedSessions;
+import assent.spring.internal.jpa.ForeignUnit;
+import assent.spring.internal.pools.ForeignScope;
 import assent.spring.web.SentRequests;
 import assent.spring.web.SpringInternals;
 import java.sql.Connection;
@@ -34,7 +39,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * Compares a participant's writes with what its guard rows say, on any pool. It reads the row counts of statements. Only the
  * server knows whether a query's function has written, so it is asked about a route's first queries outside the guard.
  */
-final class UnguardedWrites implements HandlerWatch.Factory {
+public final class UnguardedWrites implements HandlerWatch.Factory {
     private static final Set<Integer> SEEMING_REFUSALS = Set.of(400, 402, 404, 410, 412, 422);
     private static final int CHECKED_QUERIES = 100;
     private static final boolean HAS_ENTITIES = BootClasses.HAS_HIBERNATE && BootClasses.HAS_JPA;
@@ -57,7 +62,7 @@ final class UnguardedWrites implements HandlerWatch.Factory {
     /** The route of a try that has written without the guard. Only a guarded cancel shows that this is a mistake. */
     private volatile String unguardedTry;
 
-    UnguardedWrites(ListableBeanFactory beans, AssentProperties properties, BooleanSupplier isInJta,
+    public UnguardedWrites(ListableBeanFactory beans, AssentProperties properties, BooleanSupplier isInJta,
             Consumer<SQLException> failTransaction) {
         properties.configure(doubts, beans);
         this.beans = beans;
@@ -104,27 +109,27 @@ final class UnguardedWrites implements HandlerWatch.Factory {
         return units.isEmpty() || !GuardScope.isOpen() ? () -> { } : ForeignUnit.enlist(units, source, connection);
     }
 
-    GuardedWork guardedWork() {
+    public GuardedWork guardedWork() {
         return guardedWork;
     }
 
-    void warnOfOtherManager(String pool) {
+    public void warnOfOtherManager(String pool) {
         doubts.warn(DoubtfulWork.SEPARATE_WRITES, "a step, an effect of the guard or a joined request writes to '"
                 + pool + "' with another transaction manager. That write stays after a failure, and a retry repeats it");
     }
 
-    void warnOfCaughtError(String pool) {
+    public void warnOfCaughtError(String pool) {
         doubts.warn(DoubtfulWork.CAUGHT_ERRORS, "a separate transaction of an effect, as with REQUIRES_NEW, has "
                 + "caught an SQL error that has rolled back its earlier writes to '" + pool + "', but its commit reports "
                 + "success. Let that exception pass");
     }
 
-    boolean watchesThread() {
+    public boolean watchesThread() {
         return HandlerWatch.CURRENT.get() != HandlerWatch.NONE || GuardScope.isSuspended() || guardedWork.watchesThread();
     }
 
     /** The rule for a statement of this thread, or null. */
-    WriteRule findRule() {
+    public WriteRule findRule() {
         boolean takesPart = ForeignScope.isParticipating() && guardedWork.isOnGuardConnection();
         WriteRule ofWork = guardedWork.findRule();
         if (OwnSql.find() == OwnSql.GUARD) {

@@ -5,6 +5,7 @@ import assent.client.internal.GuardScope;
 import assent.jta.DoubtfulWork;
 import assent.jta.internal.DoubtPolicy;
 import assent.jta.internal.Framework;
+import assent.spring.internal.Routes;
 import java.sql.SQLException;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.BeanFactoryUtils;

@@ -2,7 +2,7 @@ package assent.jta.hibernate;
 
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
-import assent.jta.internal.OpenManagers;
+import assent.jta.OpenManagers;
 import assent.jta.internal.TenantTables;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;

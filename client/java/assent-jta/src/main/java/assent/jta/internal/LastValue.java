@@ -6,7 +6,7 @@ import java.sql.Connection;
 import java.util.Locale;
 
 /** On PostgreSQL a message draws its position from a sequence, and nothing can restore the session's {@code lastval()}. */
-final class LastValue {
+public final class LastValue {
     /** The identity hash of the connection on which the thread has just sent a message, or null. */
     private static final ThreadLocal<Integer> SENDER = new ThreadLocal<>();
 
@@ -14,7 +14,7 @@ final class LastValue {
     }
 
     /** Call it for each statement. Only the first after a send counts, because any may draw another value. */
-    static void check(Connection connection, String sql) {
+    public static void check(Connection connection, String sql) {
         if (sql == null) {
             return;
         } else if (OwnSql.find() == OwnSql.SEND) {

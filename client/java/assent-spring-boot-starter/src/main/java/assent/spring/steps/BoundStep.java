@@ -1,6 +1,6 @@
 package assent.spring.steps;
 
-import assent.spring.DescribedDataSource;
+import assent.spring.internal.DescribedDataSource;
 import io.agroal.api.AgroalDataSource;
 import java.util.List;
 import java.util.stream.Stream;

@@ -2,10 +2,10 @@ package assent.spring.steps;
 
 import assent.jta.AssentJta;
 import assent.jta.DoubtfulWork;
-import assent.jta.StepTransactions;
 import assent.jta.hibernate.HibernateSupport;
-import assent.spring.BootClasses;
-import assent.spring.EntityManagers;
+import assent.jta.internal.engine.StepTransactions;
+import assent.spring.internal.BootClasses;
+import assent.spring.internal.jpa.EntityManagers;
 import java.util.Collections;
 import java.util.HashSet;
 import java.util.List;

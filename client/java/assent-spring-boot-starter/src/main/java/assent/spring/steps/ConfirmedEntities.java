@@ -1,9 +1,9 @@
 package assent.spring.steps;
 
-import assent.jta.StepTransactions;
-import assent.jta.StepTransactions.Changes;
 import assent.jta.hibernate.HibernateSupport;
-import assent.spring.EntityManagers;
+import assent.jta.internal.engine.StepTransactions;
+import assent.jta.internal.engine.StepTransactions.Changes;
+import assent.spring.internal.jpa.EntityManagers;
 import java.util.List;
 import org.springframework.core.Ordered;
 import org.springframework.transaction.support.TransactionSynchronization;

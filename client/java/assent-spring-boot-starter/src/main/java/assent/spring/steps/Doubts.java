@@ -12,7 +12,7 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 
 /** Decides what becomes of a step whose work may be a mistake, but cannot be told from correct work. */
-final class Doubts {
+public final class Doubts {
     private static final System.Logger LOG = System.getLogger("assent.spring");
     private static final String DECLARATION = ". If it is correct, list it in assent.steps.reviewed";
 
@@ -29,7 +29,7 @@ final class Doubts {
     }
 
     /** The doubts of one call of a step or callback. */
-    final class Call implements Doubt {
+    public final class Call implements Doubt {
         private final StepMethod step;
         private final boolean hasCallbacks;
         private final boolean compensates;

@@ -1,6 +1,7 @@
 package assent.spring.steps;
 
-import assent.spring.steps.StepEntities.Value;
+import assent.spring.internal.jpa.StepEntities;
+import assent.spring.internal.jpa.StepEntities.Value;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.Persistence;
@@ -23,7 +24,7 @@ import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.util.ReflectionUtils;
 
 /** The loaded collections of a step's result, and the entities that it refers to. They are detached like the result itself. */
-final class ReturnedAssociations {
+public final class ReturnedAssociations {
     private static final int ENTITIES_MAX = 1000;
 
     private final ListableBeanFactory beans;
@@ -36,7 +37,7 @@ final class ReturnedAssociations {
     private record Members(Value owner, List<Object> before) {
     }
 
-    ReturnedAssociations(List<Value> result, ListableBeanFactory beans) {
+    public ReturnedAssociations(List<Value> result, ListableBeanFactory beans) {
         this.beans = beans;
         Set<Object> seen = Collections.newSetFromMap(new IdentityHashMap<>());
         result.forEach(value -> seen.add(value.entity()));
@@ -67,7 +68,7 @@ final class ReturnedAssociations {
     }
 
     /** Loading it for the caller instead would turn this error into the silent loss of a change to it. */
-    void explainLazyLoad(StepMethod step, Throwable error) {
+    public void explainLazyLoad(StepMethod step, Throwable error) {
         Throwable cause = NestedExceptionUtils.getMostSpecificCause(error);
         if (unloaded.isEmpty() || !cause.getClass().getName().equals("org.hibernate.LazyInitializationException")) {
             return;
@@ -81,7 +82,7 @@ final class ReturnedAssociations {
     }
 
     /** A field that has changed although its rows have not, or null. Call it just before the caller's commit. */
-    Field findLostChange() {
+    public Field findLostChange() {
         for (Members collection : collections) {
             Value owner = collection.owner;
             List<Object> current = listMembers(owner.field(), owner.entity());
@@ -121,7 +122,7 @@ final class ReturnedAssociations {
     }
 
     /** A proxy that is not loaded stays, because any use of it fails. */
-    static Object unwrapProxy(Object value) {
+    public static Object unwrapProxy(Object value) {
         return isProxy(value) && Hibernate.isInitialized(value) ? Hibernate.unproxy(value) : value;
     }
 

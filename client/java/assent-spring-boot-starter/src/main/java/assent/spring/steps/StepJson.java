@@ -1,5 +1,6 @@
 package assent.spring.steps;
 
+import assent.spring.internal.Comparison;
 import com.fasterxml.jackson.annotation.JsonAutoDetect;
 import com.fasterxml.jackson.annotation.PropertyAccessor;
 import com.fasterxml.jackson.core.JsonProcessingException;

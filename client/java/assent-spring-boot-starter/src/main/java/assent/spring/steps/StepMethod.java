@@ -29,7 +29,7 @@ import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 
 /** The declaration of one step. The constructor refuses whatever could not work as declared. */
-final class StepMethod {
+public final class StepMethod {
     private static final List<Class<?>> DEFERRED_RESULTS =
             List.of(Future.class, CompletionStage.class, Flow.Publisher.class, Callable.class, BaseStream.class);
     private static final Set<String> DEFERRED_PACKAGES =
@@ -39,7 +39,7 @@ final class StepMethod {
 
     final Class<?> type;
     final Method method;
-    final String name;
+    public final String name;
     final List<String> formerNames;
     final boolean alwaysCompensates;
     final boolean requiresTransaction;

@@ -2,7 +2,7 @@ package assent.spring.steps;
 
 import assent.client.internal.Warnings;
 import assent.jta.AssentJta;
-import assent.spring.BootClasses;
+import assent.spring.internal.BootClasses;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;

@@ -1,6 +1,6 @@
 package assent.spring.steps;
 
-import assent.jta.internal.OpenManagers;
+import assent.jta.OpenManagers;
 import assent.spring.web.PropagationConfiguration.Propagation;
 import com.fasterxml.jackson.databind.Module;
 import java.sql.SQLException;

@@ -1,0 +1,35 @@
+package assent.jta;
+
+import java.sql.SQLException;
+import java.sql.Wrapper;
+import java.util.List;
+import java.util.concurrent.CopyOnWriteArrayList;
+
+/** Not part of the API. The transaction managers that have not been closed, for frameworks that look for one. */
+public final class OpenManagers {
+    private static final List<AssentJta> MANAGERS = new CopyOnWriteArrayList<>();
+
+    private OpenManagers() {
+    }
+
+    public static void add(AssentJta jta) {
+        MANAGERS.add(jta);
+    }
+
+    public static void remove(AssentJta jta) {
+        MANAGERS.remove(jta);
+    }
+
+    public static List<AssentJta> list() {
+        return List.copyOf(MANAGERS);
+    }
+
+    /** The manager of the pool behind a data source or connection, or null. A routing data source may be unable to say. */
+    public static AssentJta findOwner(Wrapper source) {
+        try {
+            return source.isWrapperFor(AssentJta.class) ? source.unwrap(AssentJta.class) : null;
+        } catch (SQLException | RuntimeException e) {
+            return null;
+        }
+    }
+}

@@ -1,0 +1,655 @@
+package assent.jta.internal.engine;
+
+import assent.client.AssentException;
+import assent.client.internal.OwnSql;
+import assent.client.internal.RollbackWarnings;
+import assent.client.internal.XaTransaction;
+import assent.jta.AssentJta;
+import assent.jta.DoubtfulWork;
+import assent.jta.internal.BulkInserts;
+import assent.jta.internal.Jdbc;
+import assent.jta.internal.cluster.Resource;
+import assent.jta.internal.sql.Catalog;
+import assent.jta.internal.sql.Fence;
+import assent.jta.internal.sql.Savepoints;
+import assent.jta.internal.sql.StatementWatch;
+import assent.jta.internal.sql.VoteQueries;
+import assent.jta.internal.sql.WriteWatch;
+import io.agroal.pool.ConnectionHandler;
+import io.agroal.pool.wrapper.ConnectionWrapper;
+import jakarta.transaction.SystemException;
+import java.lang.System.Logger.Level;
+import java.sql.Connection;
+import java.sql.PreparedStatement;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.util.Map;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.regex.Pattern;
+import javax.sql.XADataSource;
+import javax.transaction.xa.XAException;
+
+/** Makes branches of the connections of one {@link PoolDataSource}, one connection per transaction. */
+public final class Pool {
+    public enum Vote { WROTE, READ, READ_SERIALIZABLE }
+
+    private static final Map<Integer, String> ISOLATIONS = Map.of(
+            Connection.TRANSACTION_READ_UNCOMMITTED, "read uncommitted", Connection.TRANSACTION_READ_COMMITTED, "read committed",
+            Connection.TRANSACTION_REPEATABLE_READ, "repeatable read", Connection.TRANSACTION_SERIALIZABLE, "serializable");
+    /** MariaDB refuses a commit and a rollback with the same error. These statements may have attempted the latter. */
+    private static final Pattern MAY_ROLL_BACK = Pattern.compile("(?i)\\b(?:rollback|call|execute)\\b");
+    private static final String REFUSED_IN_BRANCH = "a statement that would commit cannot run in a global transaction. The "
+            + "server refuses DDL, TRUNCATE, LOCK TABLES, BEGIN, COMMIT and ROLLBACK, also those of a procedure. Use DELETE "
+            + "instead of TRUNCATE, and run DDL outside the transaction";
+    private static final String AFTER_DEADLOCK = "a deadlock has rolled back the entire branch, so the server refuses its "
+            + "further statements. Repeat the entire transaction";
+    private static final String POSSIBLE_DEADLOCK = "the transaction holds locks in another database, so this may be a deadlock "
+            + "across databases, which no server detects. Let all transactions lock the databases in the same order";
+    private static final int MYSQL_LOCK_TIMEOUT = 1205;
+    /** PostgreSQL reports it after {@code lock_timeout}, and for {@code NOWAIT}. */
+    private static final String LOCK_NOT_AVAILABLE = "55P03";
+    /** From here to Hibernate, through its provider for tenants. */
+    private static final int PROVIDER_FRAMES = 20;
+
+    private final AssentJta jta;
+    private final Resource resource;
+    private final XADataSource target;
+    private final VoteQueries voteQueries;
+    private final AtomicBoolean warnedOfBatch = new AtomicBoolean();
+    private final AtomicBoolean warnedOfDriver = new AtomicBoolean();
+    private final AtomicBoolean warnedOfSavepoint = new AtomicBoolean();
+
+    Pool(AssentJta jta, Resource resource, XADataSource target) {
+        this.jta = jta;
+        this.resource = resource;
+        this.target = target;
+        this.voteQueries = new VoteQueries(resource);
+        resource.catalog = new Catalog(target);
+    }
+
+    public static boolean isIsolationLevel(int level) {
+        return ISOLATIONS.containsKey(level);
+    }
+
+    /** Takes the connection. It returns to the pool when the branch ends, or at once after an error. */
+    Lease enlist(GlobalTransaction transaction, ConnectionWrapper connection) throws SQLException {
+        Lease lease = new Lease(transaction, connection.getHandler());
+        try {
+            lease.start(connection);
+            return lease;
+        } catch (SQLException | SystemException | RuntimeException e) {
+            lease.release(false);
+            throw e instanceof SQLException sql ? sql : new SQLException(e.getMessage(), e);
+        } catch (Error e) {
+            lease.release(false);
+            throw e;
+        }
+    }
+
+    Lease findLease(GlobalTransaction transaction) {
+        return transaction == null ? null : transaction.completion.findLease(resource);
+    }
+
+    /** Closes a connection before Agroal restores auto-commit, which would commit what is still open. */
+    void discard(ConnectionHandler handler) {
+        handler.setFlushOnly();
+        runQuietly(() -> handler.rawConnection().abort(Runnable::run));
+        runQuietly(() -> handler.transactionBeforeCompletion(false));
+        runQuietly(handler.rawConnection()::close);
+    }
+
+    private void runQuietly(AutoCloseable step) {
+        try {
+            step.close();
+        } catch (Exception e) {
+            AssentJta.LOG.log(Level.DEBUG, "Ignored on a connection of " + resource.name(), e);
+        }
+    }
+
+    /** A connection for the duration of one branch. */
+    public final class Lease {
+        private final GlobalTransaction transaction;
+        private final ConnectionHandler handler;
+        private final Connection connection;
+        private final Session session;
+        private final Fence fence;
+        private final TableWatch tables;
+        private final StepChecks stepChecks;
+        private final UnlockedReads unlockedReads;
+        /** Null unless the branch is at MariaDB or MySQL. */
+        private final WriteWatch writeWatch;
+        private final VoteQueries.Ballot ballot;
+        private Branch branch;
+        private Savepoints savepoints;
+        /** The application's connection that has chosen the current schema or catalog, or null. */
+        private Connection schemaHandle;
+        private boolean hadSchema;
+        private boolean mayMissTenant = true;
+        private boolean hasHiddenWrite;
+        private boolean hasLostDeadlock;
+        /** The application's statements have ended, and any further ones are this library's. */
+        private boolean voting;
+        /** PostgreSQL: the application has had the driver's objects. The session forgets that when it is released. */
+        private boolean exposed;
+        private volatile SQLException deadlock;
+        private volatile boolean released;
+
+        private Lease(GlobalTransaction transaction, ConnectionHandler handler) {
+            this.transaction = transaction;
+            this.handler = handler;
+            this.connection = handler.rawConnection();
+            this.session = Session.of(connection);
+            this.fence = new Fence(session);
+            this.ballot = voteQueries.createBallot(session, connection, fence);
+            this.writeWatch = session.isMysql() ? new WriteWatch(session) : null;
+            this.tables = new TableWatch(jta, session, transaction, resource, writeWatch);
+            this.stepChecks = new StepChecks(jta, session, tables, transaction, resource);
+            this.unlockedReads = new UnlockedReads(jta.doubtPolicy(), session, resource, tables);
+        }
+
+        private void start(ConnectionWrapper borrowed) throws SQLException, SystemException {
+            Integer isolation = transaction.isolation();
+            if (isolation != null && !session.isPostgresql()) {
+                borrowed.setTransactionIsolation(isolation);
+            }
+            handler.transactionStart();
+            borrowed.close(); // an enlisted connection stays out of the pool
+            handler.transactionCheckCallback(() -> jta.currentTransaction() == transaction);
+            session.join(this);
+            resource.leases.add(this);
+            branch = transaction.enlist(resource, handler.getXaResource(), this);
+            savepoints = new Savepoints(session, transaction.completion.xid(), branch.id.bqual());
+            if (isolation != null && session.isPostgresql()) {
+                session.executeWithoutSavepoint(composeIsolationSql(isolation));
+            }
+        }
+
+        /** A handle for the application. Closing it does not end the branch. */
+        synchronized Connection open() throws SQLException {
+            if (released) {
+                throw new SQLException("the transaction has timed out, and has lost its connection to " + resource.name());
+            }
+            return handler.connectionWrapper();
+        }
+
+        /** Call it before the application runs {@code sql}, which is null if it is unknown. */
+        void protect(String sql) throws SQLException {
+            if (session.isPostgresql() && !voting) {
+                fence.declareBefore(sql);
+            }
+        }
+
+        /** The application gets one of the driver's objects. */
+        void noteExposure() throws SQLException {
+            protect(null);
+            savepoints.noteStatement(null);
+            exposed = session.isPostgresql();
+        }
+
+        /** PostgreSQL: the fence takes the snapshot, also for a guard row or for one of the driver's objects. */
+        boolean hasFence() {
+            return fence.backend() != 0;
+        }
+
+        /** The fence, if this prepared statement is to declare it; otherwise null. */
+        Fence findCarriedFence() {
+            return session.isPostgresql() && !voting && fence.isCarried() ? fence : null;
+        }
+
+        Object execute(String sql, Statement statement, Session.Execution<Object, Throwable> execution) throws Throwable {
+            protect(sql);
+            Completion completion = transaction.completion;
+            GlobalTransaction request = jta.unseenWrites().findSuspendedRequest(transaction);
+            boolean mayDeadlock = request != null || completion.spansServices()
+                    || completion.step() != null && completion.step().caller() != null;
+            LockWatch watch = mayDeadlock && OwnSql.find() != OwnSql.GUARD && (session.isPostgresql() || session.isMysql())
+                    ? new LockWatch(jta, target, this, completion, request) : null;
+            try (watch) {
+                if (writeWatch != null && !branch.id.isLocal() && completion.isNested()) {
+                    writeWatch.noteStatement(sql);
+                } else if (writeWatch != null && (branch.id.isLocal() ? needsReadOnlyVote() || savepoints.mayExist()
+                        : mayHideOnlyWrite(sql))) {
+                    writeWatch.startCounting();
+                }
+                if (!voting && OwnSql.find() != OwnSql.GUARD) {
+                    checkTenant(sql);
+                    stepChecks.prepareStatement(sql);
+                    if ((completion.isNested() || completion.step() != null) && isKnownProduct() && OwnSql.find() == null) {
+                        unlockedReads.prepareStatement(sql, completion.step());
+                    }
+                }
+                Object result = execution.run();
+                boolean hasCount = Boolean.FALSE.equals(result) && Jdbc.startsWithWrite(sql) && sql.indexOf(';') < 0;
+                noteStatement(sql, hasCount ? (Object) statement.getUpdateCount() : result, null);
+                if (writeWatch != null) {
+                    writeWatch.noteResult(sql, result);
+                }
+                return result;
+            } catch (SQLException e) {
+                noteStatement(sql, null, e);
+                if (session.isMysql() && BulkInserts.mayHaveUndoneWrites(session.driver, e)) {
+                    jta.doubtPolicy().doubtCommit(DoubtfulWork.CAUGHT_ERRORS, BulkInserts.WARNING);
+                }
+                if (Fence.hasCaused(e)) { // further statements would begin a transaction without a fence
+                    SQLException refusal = fail(new SQLException(Session.ONLY_MANAGER + ": remove COMMIT from the script. The "
+                            + "transaction can only roll back", Session.INVALID_TRANSACTION_TERMINATION, e));
+                    release(false);
+                    throw refusal;
+                }
+                hasLostDeadlock |= session.isMysql() && "40001".equals(e.getSQLState());
+                if (session.isMysql() && "XAE07".equals(e.getSQLState())) {
+                    SQLException refusal = explainRefusal(e);
+                    throw sql == null || MAY_ROLL_BACK.matcher(sql).find() ? fail(refusal) : refusal;
+                }
+                explainLockTimeout(e);
+                throw deadlock != null ? deadlock : e;
+            }
+        }
+
+        /** Logs and handlers often omit a suppressed exception. The error keeps its class, by which frameworks translate it. */
+        private SQLException explainRefusal(SQLException error) {
+            String reason = hasLostDeadlock ? AFTER_DEADLOCK : REFUSED_IN_BRANCH;
+            SQLException explained;
+            try {
+                explained = error.getClass().getConstructor(String.class, String.class, int.class)
+                        .newInstance(error.getMessage() + ": " + reason, error.getSQLState(), error.getErrorCode());
+            } catch (ReflectiveOperationException e) { // that of a batch
+                explained = error;
+            }
+            explained.addSuppressed(new SQLException(reason));
+            return explained;
+        }
+
+        private void explainLockTimeout(SQLException error) {
+            boolean isTimeout = session.isMysql() ? error.getErrorCode() == MYSQL_LOCK_TIMEOUT
+                    : LOCK_NOT_AVAILABLE.equals(error.getSQLState());
+            if (isTimeout && transaction.listTableWatches().stream()
+                    .anyMatch(other -> other != tables && (other.hasLocked() || other.hasChangedRows()))) {
+                error.addSuppressed(new SQLException(POSSIBLE_DEADLOCK));
+            }
+        }
+
+        private void noteStatement(String sql, Object result, SQLException error) throws SQLException {
+            if (!voting && OwnSql.find() != OwnSql.GUARD) {
+                tables.noteStatement(sql, result);
+                tables.noteError(error);
+                stepChecks.noteStatement(sql, error);
+                if (error == null && OwnSql.find() == null && !savepoints.mayExist()) { // its own may be meant to undo a write
+                    markWrite(sql, result);
+                }
+            }
+        }
+
+        private void markWrite(String sql, Object result) {
+            for (Branch other : transaction.completion.branches()) {
+                if (other.lease != null && other.lease.savepoints.needsMark(Savepoints.Crossing.WRITE)
+                        && Jdbc.startsWithWrite(sql) && Jdbc.seemsToWrite(sql, result)) {
+                    other.lease.markCall(Savepoints.Crossing.WRITE);
+                }
+            }
+        }
+
+        /** Whether the transaction could commit only if this branch, which cannot be prepared, has not written. */
+        private boolean needsReadOnlyVote() {
+            Completion completion = transaction.completion;
+            return completion.spansServices() || completion.step() != null && completion.branches().get(0) != branch;
+        }
+
+        /** An only writer that the cluster knows must prepare, so the server counts the writes of a query's functions. */
+        private boolean mayHideOnlyWrite(String sql) {
+            return transaction.completion.isKnown() && !voting && !transaction.completion.spansServices()
+                    && !tables.hasChangedRows() && !Jdbc.startsWithWrite(sql) && TableWatch.mayCallFunction(sql)
+                    && !StatementWatch.needsNeighbour(sql);
+        }
+
+        /** After the vote: whether the server has counted a write that no statement shows. */
+        boolean hasHiddenWrite() {
+            return hasHiddenWrite;
+        }
+
+        /** Makes the transaction rollback-only, because the application may catch the exception that this returns. */
+        SQLException fail(SQLException cause) {
+            transaction.markForRollback(cause);
+            return cause;
+        }
+
+        /** Agroal only says that a connection or statement is closed. */
+        SQLException explainClosure(SQLException error) {
+            return !released || !transaction.hasExpired() || error.getSQLState() != null ? error : new SQLException(
+                    error.getMessage() + ", because its transaction has timed out", null, error.getErrorCode(), error);
+        }
+
+        /** The application wants its work undone, so that work must never commit. */
+        SQLException refuseRollback() {
+            return fail(new SQLException(Session.ONLY_MANAGER + ". After this attempt to roll back at " + resource.name()
+                    + ", the transaction can only roll back", Session.INVALID_TRANSACTION_TERMINATION));
+        }
+
+        /** A program may catch {@code refusal} and carry on, so only {@code assent.strict=all} dooms the transaction. */
+        SQLException refuseCommit(SQLException refusal) {
+            jta.reportDoubt(DoubtfulWork.REFUSED_COMMITS, "the application has tried to commit at " + resource.name() + " within "
+                    + "a JTA transaction. That was refused, but Spring commits the work so far if a checked exception ends the "
+                    + "method. Remove that commit, or call its code, such as MySQLMaxValueIncrementer, with NOT_SUPPORTED");
+            return refusal;
+        }
+
+        void noteSchema(Connection handle, Object name) throws SQLException {
+            schemaHandle = session.isInitialSchema(name) ? null : handle;
+            if (schemaHandle != null && !hadSchema && tables.countStatements() > 0
+                    && Jdbc.isCalledBy(PROVIDER_FRAMES, frame -> frame.getClassName().startsWith("org.hibernate."))) {
+                jta.doubtPolicy().doubtCommit(DoubtfulWork.SCHEMAS, "a statement at " + resource.name()
+                        + " has run before Hibernate chose its tenant's schema, which under JTA happens only at Hibernate's "
+                        + "first use. If it is meant for the tenant, give it a data source that chooses the schema");
+            }
+            hadSchema |= schemaHandle != null;
+        }
+
+        private void checkTenant(String sql) throws SQLException {
+            if (mayMissTenant && resource.tenantTables.hasProvider() && !mayHaveChangedSchema() && OwnSql.find() == null) {
+                mayMissTenant = resource.tenantTables.checkStatement(UnseenWrites.listWords(sql), session.driver,
+                        session.findInitialSchema(), jta.doubtPolicy());
+            }
+        }
+
+        /** Another pool would have reset the connection when it was closed. */
+        void checkSchema() throws SQLException {
+            if (schemaHandle != null && schemaHandle.isClosed() && OwnSql.find() != OwnSql.GUARD) {
+                jta.reportListedDoubt(DoubtfulWork.SCHEMAS, "a statement at " + resource.name() + " uses the schema or catalog "
+                        + "of a closed connection, because a transaction has only one. Restore it before close()");
+            }
+        }
+
+        StepChecks stepChecks() {
+            return stepChecks;
+        }
+
+        boolean mayHaveChangedSchema() {
+            return session.mayHaveChangedSchema();
+        }
+
+        void reportClosedTransaction() {
+            jta.doubtPolicy().doubtCommit(DoubtfulWork.CLOSED_SESSIONS, "a connection to " + resource.name()
+                    + " is closed after setAutoCommit(false) and a write. Within a JTA transaction or a joined request, that "
+                    + "does not roll back. To discard the write, use a savepoint; otherwise remove setAutoCommit()");
+        }
+
+        void reportJdbiTransaction() {
+            jta.reportListedDoubt(DoubtfulWork.JDBI_TRANSACTIONS, "Jdbi runs a transaction at " + resource.name() + " within a "
+                    + "JTA transaction, and so does not roll back. If its exception is caught, its writes commit. Let the "
+                    + "exception pass, or use a savepoint");
+        }
+
+        public TableWatch tables() {
+            return tables;
+        }
+
+        Savepoints savepoints() {
+            return savepoints;
+        }
+
+        /** A step or a request takes effect, whatever becomes of the savepoints that the branch has now. */
+        void markCall(Savepoints.Crossing kind) {
+            if (released || !savepoints.needsMark(kind)) {
+                return;
+            }
+            try {
+                if (writeWatch == null) {
+                    savepoints.mark(kind);
+                } else {
+                    writeWatch.runUncounted(() -> savepoints.mark(kind));
+                }
+            } catch (SQLException e) {
+                fail(e);
+            }
+        }
+
+        /** A request may be a lookup, or may be meant to outlive the savepoint. */
+        private void checkSavepoints() throws SQLException {
+            Savepoints.Crossing crossing = savepoints.finish();
+            if (crossing == Savepoints.Crossing.NONE) {
+                return;
+            } else if (crossing == Savepoints.Crossing.WRITE) {
+                jta.doubtPolicy().doubtCommit(DoubtfulWork.CAUGHT_ERRORS, "a rollback to a savepoint at "
+                        + resource.name() + " cannot undo the write to another database that followed that savepoint. Set a "
+                        + "savepoint in each database, and roll back to both");
+                return;
+            }
+            String call = crossing == Savepoints.Crossing.STEP ? "step" : "request to another service";
+            String reason = "a rollback to a savepoint at " + resource.name() + " cannot undo the " + call + " that followed "
+                    + "that savepoint. Move the " + call + " out of the savepoint";
+            if (crossing == Savepoints.Crossing.STEP || jta.isStrict() || transaction.completion.step() != null) {
+                throw new AssentException("CONFLICT", reason, null);
+            } else if (!warnedOfSavepoint.getAndSet(true)) {
+                AssentJta.LOG.log(Level.WARNING, "Set assent.strict=true to refuse this in {0}: {1}", transaction, reason);
+            }
+        }
+
+        /** From another thread: the running statement waits for a lock that is held until the transaction has ended. */
+        void endDeadlock(String cause, GlobalTransaction request) {
+            String reason = "deadlock at " + resource.name() + ": " + cause;
+            deadlock = new SQLException(reason, "40000");
+            transaction.recordDeadlock(new AssentException("CONFLICT", reason, null));
+            if (request != null) { // its response names the cause
+                request.recordDeadlock(transaction.deadlock());
+            }
+            interrupt();
+        }
+
+        String xid() {
+            return transaction.completion.xid();
+        }
+
+        /** The number by which the server's lists of locks name this session. */
+        long serverId() {
+            return session.isPostgresql() ? fence.backend() : session.connectionId();
+        }
+
+        /** Drivers set the level of the session's next transaction, so a branch that has done nothing starts again. */
+        void changeIsolation(int level) throws SQLException {
+            if (session.isPostgresql()) {
+                session.executeWithoutSavepoint(composeIsolationSql(level));
+            } else if (level != session.driver.getTransactionIsolation()) {
+                if (session.isUsed()) {
+                    throw new SQLException("the isolation level must be set before the first statement at " + resource.name(),
+                            "25001");
+                }
+                try {
+                    branch.abandon();
+                    session.driver.setTransactionIsolation(level);
+                    branch.start();
+                } catch (XAException | SQLException | RuntimeException e) {
+                    release(false); // the commit then fails
+                    throw new SQLException("cannot change the isolation level of " + branch, e);
+                }
+            }
+        }
+
+        boolean isPostgresql() {
+            return session.isPostgresql();
+        }
+
+        Resource resource() {
+            return resource;
+        }
+
+        boolean belongsTo(GlobalTransaction other) {
+            return transaction == other;
+        }
+
+        /** Whether the library knows the database's SQL. */
+        boolean isKnownProduct() {
+            return session.isPostgresql() || session.isMysql();
+        }
+
+        /** Call it right after a successful rollback. */
+        boolean hasKeptChanges() {
+            return !released && session.isMysql() && session.isUsed() && RollbackWarnings.hasKeptChanges(session.driver);
+        }
+
+        XaTransaction identifyTransaction() {
+            return new XaTransaction(xid(), transaction.completion.step() == null ? null : transaction.completion.step().owner());
+        }
+
+        /** After it has voted as a reader. */
+        boolean mayHaveWrittenUnseen() {
+            return writeWatch != null && writeWatch.hasUncountedStatement();
+        }
+
+        /** Only PostgreSQL tells cheaply whether a transaction wrote. */
+        boolean countsAsWriter() {
+            return !session.isPostgresql();
+        }
+
+        /**
+         * The question also fails after an error that the application caught, where pgjdbc would report a successful
+         * prepare or commit of nothing. With {@code guard}, a writer may write its guard row in the same round trip.
+         */
+        Vote vote(boolean guard, String xid, String name) throws SQLException {
+            Vote vote = determineVote(guard, xid, name);
+            if (vote == Vote.READ && transaction.completion.isNested() && tables.holdsExplicitLock()) {
+                if (branch.id.isLocal()) {
+                    tables.reportLock();
+                } else {
+                    vote = Vote.WROTE; // a prepared branch keeps the lock until the caller's end
+                }
+            }
+            if (vote == Vote.READ && transaction.completion.isNested() || vote == Vote.READ_SERIALIZABLE) {
+                tables.checkNotifications("a branch without a write");
+            }
+            stepChecks.verify(vote == Vote.WROTE);
+            tables.verify(vote == Vote.WROTE);
+            return vote;
+        }
+
+        private Vote determineVote(boolean guard, String xid, String name) throws SQLException {
+            if (released) {
+                throw new SQLException("the connection to " + resource.name() + " has been closed");
+            }
+            handler.transactionBeforeCompletion(true);
+            voting = true;
+            if (session.hasUnsentBatch()) {
+                noteUnsentBatch();
+            }
+            boolean onlyRead = writeWatch != null && branch.id.isLocal() && needsReadOnlyVote() && writeWatch.hasOnlyRead();
+            checkSavepoints();
+            if (!onlyRead && transaction.completion.isNested() && session.isMysql() && tables.hasIrreversibleChanges()) {
+                String reason = "a table at " + resource.name() + " has no transactions, so no rollback undoes its changes";
+                jta.doubtPolicy().warn(DoubtfulWork.SEPARATE_WRITES, reason + ". Use InnoDB");
+                transaction.completion.children().recordOutsideWrite(reason);
+            }
+            if (countsAsWriter()) {
+                hasHiddenWrite = writeWatch != null && !branch.id.isLocal() && !transaction.completion.spansServices()
+                        && !tables.hasChangedRows() && writeWatch.hasCountedWrite();
+                return onlyRead ? Vote.READ : Vote.WROTE;
+            }
+            if (transaction.completion.branches().size() == 1 && !transaction.completion.spansServices()) {
+                ballot.askOnlyBranch(transaction.completion.isKnown());
+                return Vote.WROTE; // it commits in one phase even if it only read
+            }
+            return ballot.ask(guard, xid, name);
+        }
+
+        private void noteUnsentBatch() throws SQLException {
+            String reason = "a batch of statements at " + resource.name() + " was never executed, so the commit lacks it. A "
+                    + "StatelessSession loses its batch if it is closed before the commit, and MyBatis if it writes during it";
+            if (jta.isStrict() || transaction.completion.step() != null) {
+                throw new SQLException(reason, "25000");
+            } else if (!warnedOfBatch.getAndSet(true)) {
+                AssentJta.LOG.log(Level.WARNING, "Set assent.strict=true to refuse this: {0}", reason);
+            }
+        }
+
+        /** Before a rollback. A vote has reported the same. */
+        void explainRollback() {
+            if (!voting && !released) {
+                tables.explainRollback();
+            }
+        }
+
+        /** Before a rollback: whether the application has ended the local transaction, and so may have committed work. */
+        boolean wasEndedByApplication() {
+            String removal = released || !session.isOpaque() ? "" : fence.takeRemoval();
+            boolean known = !released;
+            try {
+                if (!removal.isEmpty()) {
+                    session.execute(removal);
+                }
+            } catch (SQLException e) {
+                known = fence.detectLoss(e);
+            } catch (RuntimeException e) {
+                known = false;
+            }
+            if (!known && exposed && !warnedOfDriver.getAndSet(true)) {
+                AssentJta.LOG.log(Level.WARNING, "Transaction {0} is rolled back, but it has used an unwrapped connection at "
+                        + "{1}. If that has run a ROLLBACK in SQL, later statements may have been committed", transaction,
+                        resource.name());
+            }
+            return fence.isLost();
+        }
+
+        VoteQueries.Ballot ballot() {
+            return ballot;
+        }
+
+        /** MariaDB and MySQL: whether the application has made it a branch in AT mode. It costs a round trip. */
+        boolean detectMysqlAt() throws SQLException {
+            try (PreparedStatement statement = session.isMysql()
+                    ? session.driver.prepareStatement("select 1 from dual where @assent_at_xid is not null") : null) {
+                if (statement != null && session.run(statement, statement::executeQuery).next()) {
+                    tables.noteAtBranch();
+                }
+                return statement != null && tables.hasCalledAt();
+            }
+        }
+
+        boolean isVoting() {
+            return voting;
+        }
+
+        boolean isReleased() {
+            return released;
+        }
+
+        boolean isValid() {
+            try {
+                return connection.isValid(5);
+            } catch (SQLException e) {
+                return false;
+            }
+        }
+
+        /** From another thread: ends the running statement and the session, which releases the locks. */
+        synchronized void interrupt() {
+            if (!released) {
+                session.cancel();
+                release(false);
+            }
+        }
+
+        /** From another thread. A step that is busy elsewhere keeps its guard row locked, so that its compensation waits. */
+        synchronized void stopStatements() {
+            if (!released && session.refuseStatements()) {
+                interrupt();
+            }
+        }
+
+        synchronized void release(boolean reusable) {
+            if (released) {
+                return;
+            }
+            released = true;
+            resource.leases.remove(this);
+            if (!reusable) {
+                discard(handler);
+            }
+            runQuietly(handler::transactionEnd);
+        }
+
+        private String composeIsolationSql(int level) throws SQLException {
+            if (!isIsolationLevel(level)) {
+                throw new SQLException("there is no isolation level " + level);
+            }
+            return "set transaction isolation level " + ISOLATIONS.get(level);
+        }
+    }
+}

@@ -1,0 +1,93 @@
+package assent.jta.internal.sql;
+
+import java.sql.Connection;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.util.function.UnaryOperator;
+
+/** Not part of the API. Lets PostgreSQL, MariaDB or MySQL say whether a statement writes, as a query does through a function. */
+public final class ServerWrites {
+    public static final String READ_ONLY_TRANSACTION = "25006";
+    private static final String POSTGRESQL_COUNT = "select 0, (pg_current_xact_id_if_assigned() is not null)::int";
+    /** These counters include the statements of routines and triggers. */
+    private static final String MYSQL_COUNT = "show session status where variable_name in ('Com_insert', 'Com_insert_select', "
+            + "'Com_replace', 'Com_replace_select', 'Com_load', 'Com_update', 'Com_update_multi', 'Com_delete', "
+            + "'Com_delete_multi')";
+
+    private final Connection connection;
+    private final boolean isPostgresql;
+
+    /** A call to the driver that runs a statement. */
+    @FunctionalInterface
+    public interface Execution {
+        Object run() throws Throwable;
+    }
+
+    private ServerWrites(Connection connection, boolean isPostgresql) {
+        this.connection = connection;
+        this.isPostgresql = isPostgresql;
+    }
+
+    /** Null for any other database. */
+    public static ServerWrites find(Connection connection) throws SQLException {
+        String product = connection.getMetaData().getDatabaseProductName();
+        boolean isPostgresql = "PostgreSQL".equals(product);
+        return isPostgresql || "MariaDB".equals(product) || "MySQL".equals(product)
+                ? new ServerWrites(connection, isPostgresql) : null;
+    }
+
+    /** The session's total. PostgreSQL only says whether the transaction has written, by 1 or 0. */
+    public long count() throws SQLException {
+        long sum = 0;
+        try (Statement statement = connection.createStatement()) {
+            for (ResultSet rows = statement.executeQuery(isPostgresql ? POSTGRESQL_COUNT : MYSQL_COUNT); rows.next();) {
+                sum += rows.getLong(2);
+            }
+        }
+        return sum;
+    }
+
+    /** In auto-commit mode. If the statement writes, the server refuses it, and {@code refusal} gets that error. */
+    Object runReadOnly(Execution execution, UnaryOperator<SQLException> refusal) throws Throwable {
+        try {
+            return runInTransaction("start transaction read only", execution);
+        } catch (SQLException e) {
+            throw READ_ONLY_TRANSACTION.equals(e.getSQLState()) ? refusal.apply(e) : e;
+        }
+    }
+
+    boolean isPostgresql() {
+        return isPostgresql;
+    }
+
+    /** The application may have begun one in SQL. The driver then refuses this call, which needs no round trip. */
+    boolean hasPostgresqlTransaction() {
+        try {
+            connection.setReadOnly(connection.isReadOnly());
+            return false;
+        } catch (SQLException e) {
+            return true;
+        }
+    }
+
+    Object runInTransaction(String begin, Execution execution) throws Throwable {
+        try (Statement control = connection.createStatement()) {
+            control.execute(begin);
+            Object result;
+            try {
+                result = execution.run();
+            } catch (SQLException e) {
+                if (!connection.isClosed()) {
+                    control.execute("rollback");
+                }
+                throw e;
+            }
+            control.execute("commit");
+            return result;
+        } catch (RuntimeException | Error e) { // the driver may have stopped in the middle of a message
+            connection.abort(Runnable::run);
+            throw e;
+        }
+    }
+}

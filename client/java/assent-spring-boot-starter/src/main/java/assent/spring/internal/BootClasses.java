@@ -1,0 +1,81 @@
+package assent.spring.internal;
+
+import static assent.spring.web.SpringInternals.findClass;
+
+import java.lang.reflect.Method;
+import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.beans.factory.config.BeanDefinition;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionManager;
+import org.springframework.util.ReflectionUtils;
+
+/** Not part of the API. Uses by name the classes that are optional, or have changed between Spring Boot 3.1 and 4. */
+public final class BootClasses {
+    public static final String JTA_3 = "org.springframework.boot.autoconfigure.transaction.jta.JtaAutoConfiguration";
+    public static final String JTA_4 = "org.springframework.boot.transaction.jta.autoconfigure.JtaAutoConfiguration";
+    public static final String XA_3 = "org.springframework.boot.autoconfigure.jdbc.XADataSourceAutoConfiguration";
+    public static final String XA_4 = "org.springframework.boot.jdbc.autoconfigure.XADataSourceAutoConfiguration";
+    public static final String DATA_SOURCE_3 = "org.springframework.boot.autoconfigure.jdbc.DataSourceAutoConfiguration";
+    public static final String DATA_SOURCE_4 = "org.springframework.boot.jdbc.autoconfigure.DataSourceAutoConfiguration";
+    public static final String LOCAL_MANAGER_3 =
+            "org.springframework.boot.autoconfigure.jdbc.DataSourceTransactionManagerAutoConfiguration";
+    public static final String LOCAL_MANAGER_4 =
+            "org.springframework.boot.jdbc.autoconfigure.DataSourceTransactionManagerAutoConfiguration";
+
+    public static final boolean HAS_JPA = findClass("org.springframework.orm.jpa.EntityManagerHolder") != null
+            && findClass("jakarta.persistence.EntityManager") != null;
+    public static final boolean HAS_HIBERNATE = HAS_JPA && findClass("org.hibernate.Session") != null;
+
+    private static final Class<?> CUSTOMIZERS = findClass(
+            "org.springframework.boot.autoconfigure.transaction.TransactionManagerCustomizers",
+            "org.springframework.boot.transaction.autoconfigure.TransactionManagerCustomizers");
+    private static final Class<?> CONNECTION_DETAILS = findClass(
+            "org.springframework.boot.autoconfigure.jdbc.JdbcConnectionDetails",
+            "org.springframework.boot.jdbc.autoconfigure.JdbcConnectionDetails");
+
+    /** Where and as whom to connect. */
+    public record Login(String url, String username, String password) {
+    }
+
+    private BootClasses() {
+    }
+
+    /** Applies {@code spring.transaction.*} and the application's customizers. */
+    public static void customize(PlatformTransactionManager manager, ListableBeanFactory beans) {
+        if (CUSTOMIZERS != null) {
+            Method current = ReflectionUtils.findMethod(CUSTOMIZERS, "customize", TransactionManager.class);
+            Method method = current != null ? current
+                    : ReflectionUtils.findMethod(CUSTOMIZERS, "customize", PlatformTransactionManager.class);
+            beans.getBeanProvider(CUSTOMIZERS).ifAvailable(all -> ReflectionUtils.invokeMethod(method, all, manager));
+        }
+    }
+
+    /** Creates no bean. */
+    public static boolean hasBean(ListableBeanFactory beans, Class<?> type) {
+        return beans.getBeanNamesForType(type, true, false).length > 0;
+    }
+
+    /** Spring 6.2 has added {@code @Bean(defaultCandidate = false)}. */
+    public static boolean isDefaultCandidate(BeanDefinition definition) {
+        Method method = ReflectionUtils.findMethod(definition.getClass(), "isDefaultCandidate");
+        return definition.isAutowireCandidate() && (method == null || (Boolean) ReflectionUtils.invokeMethod(method, definition));
+    }
+
+    public static boolean hasConnectionDetails(ListableBeanFactory beans) {
+        return CONNECTION_DETAILS != null && hasBean(beans, CONNECTION_DETAILS);
+    }
+
+    /** The database that Testcontainers, Docker Compose or the application supplies as a bean, or null. */
+    public static Login findConnectionDetails(ListableBeanFactory beans) {
+        if (!hasConnectionDetails(beans)) {
+            return null;
+        }
+        Object details = beans.getBean(CONNECTION_DETAILS);
+        return new Login(callGetter(details, "getJdbcUrl"), callGetter(details, "getUsername"),
+                callGetter(details, "getPassword"));
+    }
+
+    private static String callGetter(Object details, String name) {
+        return (String) ReflectionUtils.invokeMethod(ReflectionUtils.findMethod(CONNECTION_DETAILS, name), details);
+    }
+}

@@ -1,0 +1,137 @@
+package assent.spring.internal.boot;
+
+import assent.client.internal.Strictness;
+import assent.jta.DoubtfulWork;
+import assent.jta.internal.DoubtPolicy;
+import assent.spring.CommitRefuser;
+import assent.spring.Outbox;
+import assent.spring.internal.outbox.OutboxJson;
+import assent.spring.steps.StepConfiguration.Steps;
+import assent.spring.web.PropagationConfiguration.Propagation;
+import java.time.Duration;
+import java.util.Comparator;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import org.springframework.beans.factory.BeanFactory;
+import org.springframework.boot.context.properties.bind.BindHandler;
+import org.springframework.boot.context.properties.bind.Bindable;
+import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.boot.context.properties.bind.DefaultValue;
+import org.springframework.boot.context.properties.bind.PropertySourcesPlaceholdersResolver;
+import org.springframework.boot.context.properties.bind.handler.NoUnboundElementsBindHandler;
+import org.springframework.boot.context.properties.source.ConfigurationPropertySources;
+import org.springframework.boot.context.properties.source.UnboundElementsSourceFilter;
+import org.springframework.core.env.ConfigurableEnvironment;
+import org.springframework.core.env.Environment;
+import org.springframework.core.env.MutablePropertySources;
+import org.springframework.core.env.PropertySource;
+import org.springframework.core.env.SystemEnvironmentPropertySource;
+
+/** The properties {@code assent.*}; docs/reference/java.md describes them. */
+public record AssentProperties(
+        @DefaultValue List<String> nodes,
+        @DefaultValue("") String namespace,
+        String clusterIdentity,
+        String token,
+        String tokenFile,
+        String caFile,
+        @DefaultValue("30s") Duration requestTimeout,
+        @DefaultValue("60s") Duration transactionTimeout,
+        @DefaultValue("10s") Duration recoveryInterval,
+        @DefaultValue("jms") String jmsResource,
+        String datasourceResource,
+        String outboxResource,
+        OutboxJson.Choice outboxJson,
+        @DefaultValue("warn") Outbox.Unlocked outboxUnlocked,
+        @DefaultValue("false") String strict,
+        @DefaultValue List<DoubtfulWork> intended,
+        @DefaultValue List<DoubtfulWork> refused,
+        boolean stickyRouting,
+        @DefaultValue List<String> outsideDatasources,
+        @DefaultValue List<String> writingThreads,
+        @DefaultValue Propagation propagation,
+        @DefaultValue Steps steps,
+        @DefaultValue Map<String, Database> datasources) {
+    private static final String DATASOURCES = "assent.datasources";
+    private static final Pattern VARIABLE = Pattern.compile("ASSENT_DATASOURCES_([A-Z0-9_]+?)_"
+            + "(?:URL|USERNAME|PASSWORD|MAX_?CONNECTIONS|PRIMARY|XA_?DATA_?SOURCE_?CLASS_?NAME|PROPERTIES_.+)",
+            Pattern.CASE_INSENSITIVE);
+
+    public AssentProperties {
+        strict = Strictness.parse(strict).name();
+        refused.stream().filter(intended::contains).findFirst().ifPresent(kind -> {
+            throw new IllegalArgumentException(kind.formatName() + " is in both assent.intended and assent.refused");
+        });
+    }
+
+    /** The application may have declared its intended work in Java. */
+    public void configure(DoubtPolicy policy, BeanFactory beans) {
+        policy.setRefused(refused, refusesAllDoubts());
+        policy.setRefuser(strict.equals(Strictness.PEDANTIC.name()) ? new CommitRefuser(beans) : null);
+        if (!intended.isEmpty()) {
+            policy.setIntended(intended);
+        }
+    }
+
+    public boolean isStrict() {
+        return !strict.equals(Strictness.FALSE.name());
+    }
+
+    public boolean refusesAllDoubts() {
+        return Strictness.valueOf(strict).compareTo(Strictness.ALL) >= 0;
+    }
+
+    public record Database(
+            String url,
+            String username,
+            String password,
+            @DefaultValue("10") int maxConnections,
+            boolean primary,
+            String xaDataSourceClassName,
+            @DefaultValue Map<String, String> properties) {
+    }
+
+    /** A misspelt property is an error, except among environment variables, which assentctl shares. */
+    public static AssentProperties bind(Environment environment) {
+        return Binder.get(environment).bindOrCreate("assent", Bindable.of(AssentProperties.class),
+                new NoUnboundElementsBindHandler(BindHandler.DEFAULT, new UnboundElementsSourceFilter()));
+    }
+
+    /**
+     * The entries of {@code assent.datasources}. A variable's name has no dashes, so Spring would make a further entry of
+     * {@code ASSENT_DATASOURCES_BANK_A_URL} or {@code ASSENT_DATASOURCES_BANKA_URL}; both belong to {@code bank-a}.
+     */
+    public static Map<String, Database> bindDatabases(Environment environment) {
+        MutablePropertySources files = new MutablePropertySources();
+        Set<String> variables = new TreeSet<>(Comparator.reverseOrder()); // a spelling with underscores comes first
+        for (PropertySource<?> source : ((ConfigurableEnvironment) environment).getPropertySources()) {
+            if (source instanceof SystemEnvironmentPropertySource system) {
+                variables.addAll(system.getSource().keySet());
+            } else if (!ConfigurationPropertySources.isAttachedConfigurationPropertySource(source)) {
+                files.addLast(source);
+            }
+        }
+        Set<String> declared = new Binder(ConfigurationPropertySources.from(files), new PropertySourcesPlaceholdersResolver(
+                environment)).bind(DATASOURCES, Bindable.mapOf(String.class, Database.class)).orElse(Map.of()).keySet();
+        Map<String, Database> databases = new LinkedHashMap<>(bind(environment).datasources());
+        databases.keySet().retainAll(declared);
+        for (String variable : variables) {
+            Matcher parts = VARIABLE.matcher(variable);
+            if (parts.matches() && databases.keySet().stream().noneMatch(name -> squeeze(name).equals(squeeze(parts.group(1))))) {
+                String name = parts.group(1).toLowerCase(Locale.ROOT).replace('_', '-');
+                databases.put(name, Binder.get(environment).bindOrCreate(DATASOURCES + "." + name, Database.class));
+            }
+        }
+        return databases;
+    }
+
+    private static String squeeze(String name) {
+        return name.replaceAll("[-_.]", "").toLowerCase(Locale.ROOT);
+    }
+}

@@ -1,0 +1,130 @@
+package assent.spring.internal.jpa;
+
+import assent.client.internal.Warnings;
+import jakarta.persistence.PersistenceException;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collection;
+import java.util.HashMap;
+import java.util.IdentityHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.function.BooleanSupplier;
+import java.util.function.Predicate;
+import java.util.stream.Stream;
+import org.hibernate.FlushMode;
+import org.hibernate.Hibernate;
+import org.hibernate.Session;
+import org.hibernate.engine.spi.EntityEntry;
+import org.hibernate.engine.spi.SessionImplementor;
+import org.springframework.orm.jpa.EntityManagerFactoryInfo;
+import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.orm.jpa.vendor.HibernateJpaDialect;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/**
+ * The sessions of open-in-view whose entities were changed before a transaction began. Such changes may be meant only for
+ * display, so a session joins that transaction only when it is used, or when the transaction changes an entity further. This
+ * class is loaded only if Hibernate is present.
+ *
+ * @param states the attributes of the sessions' entities at the begin
+ */
+public record ChangedSessions(List<EntityManagerHolder> holders, Map<Object, Object[]> states) implements TransactionSynchronization {
+    /** Call it before the transaction begins, because the question would make a session join. Null if there are none. */
+    public static ChangedSessions find() {
+        List<EntityManagerHolder> holders = new ArrayList<>();
+        TransactionSynchronizationManager.getResourceMap().forEach((key, resource) -> {
+            if (resource instanceof EntityManagerHolder holder && !holder.isSynchronizedWithTransaction()
+                    && key instanceof EntityManagerFactoryInfo unit && EntityManagers.isJta(unit)
+                    && isChanged(holder, Session::isDirty)) {
+                holders.add(holder);
+            }
+        });
+        return holders.isEmpty() ? null : new ChangedSessions(holders, readStates(holders));
+    }
+
+    /** Whether a session of the thread has changes that a commit would not write. */
+    public static boolean hasUnflushedChanges() {
+        return EntityManagers.streamOpenHolders().anyMatch(holder ->
+                holder.getEntityManager().getDelegate() instanceof Session session
+                && session.getHibernateFlushMode() == FlushMode.MANUAL && isChanged(holder, DirtyValues::hasChanges));
+    }
+
+    /** Whether the transaction has changed a session that cannot join it, such as one of another resource-local unit. */
+    public static boolean hasUnjoinedChanges() {
+        return EntityManagers.streamOpenHolders().anyMatch(holder -> holder.isSynchronizedWithTransaction()
+                // Spring's proxy knows only of the joins that it has made itself.
+                && isChanged(holder, session -> !session.isJoinedToTransaction() && DirtyValues.hasChanges(session)));
+    }
+
+    /** Whether a session of the thread has changes that are not written yet. */
+    public static boolean hasChanges() {
+        return EntityManagers.streamOpenHolders().anyMatch(holder -> isChanged(holder, DirtyValues::hasChanges));
+    }
+
+    /** Those that the thread's sessions hold. */
+    public static List<Object> listEntities() {
+        return EntityManagers.listSessions().stream().filter(SessionImplementor.class::isInstance)
+                .flatMap(each -> Stream.of(((SessionImplementor) each).getPersistenceContextInternal()
+                        .reentrantSafeEntityEntries())).map(Map.Entry::getKey).toList();
+    }
+
+    /** Spring's exception for one of JPA or Hibernate, and otherwise null. */
+    public static RuntimeException translateFailure(Throwable failure) {
+        return failure instanceof PersistenceException e ? new HibernateJpaDialect().translateExceptionIfPossible(e) : null;
+    }
+
+    /** The result tells whether an entity that the sessions hold now has changed since. */
+    static BooleanSupplier watch(List<EntityManagerHolder> holders) {
+        return new ChangedSessions(holders, readStates(holders))::hasChangedStates;
+    }
+
+    private boolean hasChangedStates() {
+        Map<Object, Object[]> current = readStates(holders);
+        return states.entrySet().stream().anyMatch(state -> current.containsKey(state.getKey())
+                && !Arrays.equals(state.getValue(), current.get(state.getKey())));
+    }
+
+    private static Map<Object, Object[]> readStates(List<EntityManagerHolder> holders) {
+        Map<Object, Object[]> states = new IdentityHashMap<>();
+        for (EntityManagerHolder holder : holders) {
+            if (holder.getEntityManager().getDelegate() instanceof SessionImplementor session) {
+                for (Map.Entry<Object, EntityEntry> each : session.getPersistenceContext().reentrantSafeEntityEntries()) {
+                    states.put(each.getKey(), Stream.of(each.getValue().getPersister().getValues(each.getKey()))
+                            .map(ChangedSessions::copyValue).toArray());
+                }
+            }
+        }
+        return states;
+    }
+
+    /** Comparing a lazy value would load it. */
+    private static Object copyValue(Object value) {
+        return !Hibernate.isInitialized(value) ? (Object) System.identityHashCode(value)
+                : value instanceof Collection<?> elements ? new ArrayList<>(elements)
+                : value instanceof Map<?, ?> entries ? new HashMap<>(entries) : value;
+    }
+
+    private static boolean isChanged(EntityManagerHolder holder, Predicate<Session> isDirty) {
+        try {
+            return holder.getEntityManager().getDelegate() instanceof Session session && isDirty.test(session);
+        } catch (RuntimeException e) { // a change that could not be written, such as a reference to a new entity
+            return true;
+        }
+    }
+
+    @Override
+    public void beforeCommit(boolean readOnly) {
+        if (holders.stream().allMatch(EntityManagerHolder::isSynchronizedWithTransaction)) {
+            return;
+        }
+        if (hasChangedStates()) {
+            EntityManagers.joinBound(null);
+        } else {
+            Warnings.SPRING.logOnce("An entity was changed before a transaction that has not used JPA, so that transaction "
+                    + "writes no entity (spring.jpa.open-in-view). Set assent.strict=true to write them as JpaTransactionManager "
+                    + "does, and detach an entity before changing it for display");
+        }
+    }
+}

@@ -1,0 +1,125 @@
+package assent.spring.internal.jpa;
+
+import assent.jta.OpenManagers;
+import assent.jta.hibernate.HibernateSupport;
+import assent.spring.internal.BootClasses;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.WeakHashMap;
+import java.util.function.Consumer;
+import java.util.stream.Stream;
+import org.springframework.dao.support.DataAccessUtils;
+import org.springframework.orm.jpa.DefaultJpaDialect;
+import org.springframework.orm.jpa.EntityManagerFactoryInfo;
+import org.springframework.orm.jpa.EntityManagerFactoryUtils;
+import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.orm.jpa.JpaDialect;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/** Not part of the API. The entity managers of the current transaction. This class is loaded only if JPA is present. */
+public final class EntityManagers {
+    /** By session, the checks of {@link #checkAtNextTransaction}. */
+    private static final ThreadLocal<Map<Object, Consumer<Object>>> CHECKS = ThreadLocal.withInitial(WeakHashMap::new);
+
+    private EntityManagers() {
+    }
+
+    /**
+     * Lets the entity managers that are older than the transaction, as with open-in-view, take part in it. Spring would join
+     * them only at their next use, and so lose a change that is made directly to one of their entities.
+     *
+     * @param excluded the ones that are left to Spring, or null
+     */
+    public static void joinBound(ChangedSessions excluded) {
+        Map.copyOf(TransactionSynchronizationManager.getResourceMap()).forEach((key, resource) -> {
+            if (resource instanceof EntityManagerHolder holder && !holder.isSynchronizedWithTransaction()
+                    && key instanceof EntityManagerFactory factory
+                    && (excluded == null || !excluded.holders().contains(holder))) {
+                join(factory);
+                if (!CHECKS.get().isEmpty() && holder.getEntityManager().isOpen()) {
+                    Object session = holder.getEntityManager().getDelegate();
+                    Optional.ofNullable(CHECKS.get().remove(session)).ifPresent(check -> check.accept(session));
+                }
+            }
+        });
+    }
+
+    /** Passes the session to {@code check} if it joins another transaction of this thread. */
+    public static void checkAtNextTransaction(Object session, Consumer<Object> check) {
+        CHECKS.get().merge(session, check, Consumer::andThen);
+    }
+
+    /** Unbinds and returns the entity managers that Spring would not suspend with the transaction, as that of open-in-view. */
+    public static Map<Object, Object> unbindViews() {
+        Map<Object, Object> views = new HashMap<>(TransactionSynchronizationManager.getResourceMap());
+        views.values().removeIf(each -> !(each instanceof EntityManagerHolder holder) || holder.isSynchronizedWithTransaction());
+        views.keySet().forEach(TransactionSynchronizationManager::unbindResource);
+        return views;
+    }
+
+    /** The providers' sessions of the thread's entity managers. */
+    public static List<Object> listSessions() {
+        return streamOpenHolders().map(holder -> holder.getEntityManager().getDelegate()).toList();
+    }
+
+    static Stream<EntityManagerHolder> streamOpenHolders() {
+        return TransactionSynchronizationManager.getResourceMap().values().stream().filter(EntityManagerHolder.class::isInstance)
+                .map(EntityManagerHolder.class::cast).filter(holder -> holder.getEntityManager().isOpen());
+    }
+
+    /** The entities that they hold, if the provider is Hibernate. */
+    public static List<Object> listEntities() {
+        return BootClasses.HAS_HIBERNATE ? ChangedSessions.listEntities() : List.of();
+    }
+
+    /** The filters of Hibernate that each of the thread's entity managers has enabled, by its factory. */
+    public static Map<Object, Set<String>> listFilters() {
+        Map<Object, Set<String>> filters = new HashMap<>();
+        TransactionSynchronizationManager.getResourceMap().forEach((factory, resource) -> {
+            if (BootClasses.HAS_HIBERNATE && resource instanceof EntityManagerHolder holder
+                    && holder.getEntityManager().isOpen()) {
+                filters.put(factory, Set.copyOf(HibernateSupport.listFilters(holder.getEntityManager().getDelegate())));
+            }
+        });
+        return filters;
+    }
+
+    /** Gives the transaction an entity manager of this unit, unless the unit is resource-local. */
+    public static void join(EntityManagerFactory factory) {
+        if (factory instanceof EntityManagerFactoryInfo unit && isJta(unit)) {
+            EntityManagerFactoryUtils.getTransactionalEntityManager(factory);
+        }
+    }
+
+    /** A unit on an assent pool may have chosen JTA by a setting of Hibernate. */
+    public static boolean isJta(EntityManagerFactoryInfo unit) {
+        return unit.getPersistenceUnitInfo() != null
+                && "JTA".equals(String.valueOf(unit.getPersistenceUnitInfo().getTransactionType()))
+                || unit.getDataSource() != null && OpenManagers.findOwner(unit.getDataSource()) != null
+                && !(BootClasses.HAS_HIBERNATE && HibernateSupport.isResourceLocal(unit.getNativeEntityManagerFactory()));
+    }
+
+    /** Flushes as the commit would, and throws what it would throw. */
+    public static void flushJoined() {
+        Map.copyOf(TransactionSynchronizationManager.getResourceMap()).forEach((factory, resource) -> {
+            if (resource instanceof EntityManagerHolder holder && isFlushedAtCommit(holder.getEntityManager())) {
+                try {
+                    holder.getEntityManager().flush();
+                } catch (RuntimeException e) {
+                    JpaDialect dialect = factory instanceof EntityManagerFactoryInfo info ? info.getJpaDialect() : null;
+                    throw DataAccessUtils.translateIfNecessary(e, dialect != null ? dialect : new DefaultJpaDialect());
+                }
+            }
+        });
+    }
+
+    private static boolean isFlushedAtCommit(EntityManager manager) {
+        return manager.isOpen() && manager.isJoinedToTransaction()
+                && !"MANUAL".equals(String.valueOf(manager.getProperties().get("org.hibernate.flushMode")));
+    }
+}

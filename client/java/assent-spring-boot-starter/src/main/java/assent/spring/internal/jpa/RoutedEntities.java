@@ -1,0 +1,266 @@
+package assent.spring.internal.jpa;
+
+import assent.client.internal.DataSourceAlias;
+import assent.jta.AssentJta;
+import assent.jta.DoubtfulWork;
+import assent.jta.OpenManagers;
+import assent.spring.internal.Routes;
+import jakarta.persistence.EntityManagerFactory;
+import java.lang.ref.Reference;
+import java.lang.ref.ReferenceQueue;
+import java.lang.ref.WeakReference;
+import java.lang.reflect.Proxy;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.IdentityHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Consumer;
+import java.util.stream.Stream;
+import javax.sql.DataSource;
+import org.hibernate.Hibernate;
+import org.hibernate.HibernateException;
+import org.hibernate.Version;
+import org.hibernate.engine.jdbc.connections.spi.ConnectionProvider;
+import org.hibernate.engine.spi.SessionFactoryImplementor;
+import org.hibernate.event.service.spi.EventListenerRegistry;
+import org.hibernate.event.spi.AbstractEvent;
+import org.hibernate.event.spi.EventSource;
+import org.hibernate.event.spi.EventType;
+import org.hibernate.event.spi.LoadEventListener;
+import org.hibernate.event.spi.MergeContext;
+import org.hibernate.event.spi.MergeEvent;
+import org.hibernate.event.spi.MergeEventListener;
+import org.hibernate.event.spi.PersistContext;
+import org.hibernate.event.spi.PersistEvent;
+import org.hibernate.event.spi.PersistEventListener;
+import org.springframework.beans.BeanWrapperImpl;
+import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.orm.jpa.EntityManagerFactoryInfo;
+
+/**
+ * Under JTA, Hibernate asks a routing data source for each statement, and so writes an entity to the database that is chosen
+ * at the flush. This refuses to write it to another one than that of its origin. It is loaded only if Hibernate is present.
+ */
+public final class RoutedEntities implements PersistEventListener, MergeEventListener {
+    /** Hibernate 7 lacks these events. */
+    private static final Set<String> SAVES = Set.of("save", "update", "save-update");
+
+    private final AssentJta jta;
+    private final DataSource router;
+    /** The target at which each entity was loaded or persisted. */
+    private final Map<Identity, DataSource> origins = new ConcurrentHashMap<>();
+    private final ReferenceQueue<Object> collected = new ReferenceQueue<>();
+
+    /** Entities of different databases may be equal. */
+    private static final class Identity extends WeakReference<Object> {
+        private final int hash;
+
+        Identity(Object entity, ReferenceQueue<Object> queue) {
+            super(entity, queue);
+            this.hash = System.identityHashCode(entity);
+        }
+
+        @Override
+        public boolean equals(Object other) {
+            return other == this || other instanceof Identity identity && get() != null && identity.get() == get();
+        }
+
+        @Override
+        public int hashCode() {
+            return hash;
+        }
+    }
+
+    private record Sources(Map<Object, Set<DataSource>> bySession) {
+    }
+
+    private RoutedEntities(AssentJta jta, DataSource router) {
+        this.jta = jta;
+        this.router = router;
+    }
+
+    /** Returns the units that lead to no pool of assent. */
+    public static List<ForeignUnit> install(AssentJta jta, ListableBeanFactory beans, boolean isSticky) {
+        List<ForeignUnit> foreign = new ArrayList<>();
+        for (EntityManagerFactory factory : beans.getBeansOfType(EntityManagerFactory.class).values()) {
+            if (factory instanceof EntityManagerFactoryInfo unit && unit.getDataSource() != null
+                    && !Routes.isPool(unit.getDataSource()) && EntityManagers.isJta(unit)
+                    && unit.getNativeEntityManagerFactory() instanceof SessionFactoryImplementor hibernate) {
+                DataSource source = unit.getDataSource();
+                boolean isRouted = Routes.findTarget(source) != source;
+                if (isRouted && !isSticky) {
+                    new RoutedEntities(jta, source).listen(hibernate.getEventEngine().getListenerRegistry());
+                } else if (!isRouted && OpenManagers.findOwner(source) == null) {
+                    Object provider = hibernate.getServiceRegistry().getService(ConnectionProvider.class); // null with tenants
+                    if (provider != null && new BeanWrapperImpl(provider).isWritableProperty("dataSource")
+                            && hasOneDatabase(source)) {
+                        foreign.add(new ForeignUnit(jta, factory, source));
+                        new BeanWrapperImpl(provider).setPropertyValue("dataSource", foreign.get(foreign.size() - 1));
+                    } else if (!isSticky) {
+                        jta.doubtPolicy().warn(DoubtfulWork.SCHEMAS, "under JTA, Hibernate asks the "
+                                + source.getClass().getName() + " for each statement. If that chooses among databases, "
+                                + "an entity may be written to another than its own. Extend AbstractRoutingDataSource");
+                    }
+                }
+            }
+        }
+        return foreign;
+    }
+
+    /** Pools and drivers have one of these properties, unlike a router. */
+    private static boolean hasOneDatabase(DataSource source) {
+        BeanWrapperImpl pool = new BeanWrapperImpl(DataSourceAlias.findPool(source));
+        return Stream.of("jdbcUrl", "url", "dataSourceClassName")
+                .anyMatch(name -> pool.isReadableProperty(name) && pool.getPropertyValue(name) != null);
+    }
+
+    /** Hibernate accepts only one listener of a class for an event, and all proxies have the same. */
+    private <T> void prepareEvent(EventType<T> type, boolean releasesConnection, EventListenerRegistry events) {
+        boolean isSave = SAVES.contains(type.eventName());
+        if (isSave || releasesConnection) {
+            events.getEventListenerGroup(type).prependListener(createListener(type, event -> {
+                EventSource session = ((AbstractEvent) event).getSession();
+                if (releasesConnection) {
+                    session.getJdbcCoordinator().afterStatementExecution();
+                }
+                if (isSave) {
+                    Object entity = new BeanWrapperImpl(event).getPropertyValue("object");
+                    DataSource earlier = entity == null ? null : origins.get(new Identity(entity, null));
+                    noteNewEntity(session, entity);
+                    if (earlier != null && !type.eventName().equals("save") && earlier != origins.get(new Identity(entity, null))
+                            && !Routes.isReplica(jta, earlier)) {
+                        jta.doubtPolicy().doubtCommit(DoubtfulWork.SCHEMAS, "a detached " + entity.getClass().getName()
+                                + " updates a row of another database than its own, because a router has changed its target");
+                    }
+                }
+            }));
+        }
+    }
+
+    @SuppressWarnings("unchecked")
+    private static <T> T createListener(EventType<T> type, Consumer<Object> handler) {
+        Class<?> listener = type.baseListenerInterface();
+        return (T) Proxy.newProxyInstance(listener.getClassLoader(), new Class<?>[] {listener}, (self, method, args) -> {
+            if (method.getDeclaringClass() == Object.class) {
+                return method.invoke(handler, args);
+            }
+            handler.accept(args[0]);
+            return null;
+        });
+    }
+
+    private void listen(EventListenerRegistry events) {
+        // Before version 6.4, Hibernate keeps the connection of a query for the next statement, which would ignore the router.
+        List<EventType<?>> releasing = !Version.getVersionString().matches("6\\.[0-3]\\..*") ? List.of()
+                : List.of(EventType.LOAD, EventType.AUTO_FLUSH, EventType.FLUSH, EventType.INIT_COLLECTION, EventType.PERSIST,
+                        EventType.SAVE, EventType.SAVE_UPDATE, EventType.MERGE, EventType.REFRESH, EventType.LOCK);
+        for (EventType<?> type : EventType.values()) {
+            prepareEvent(type, releasing.contains(type), events);
+        }
+        events.getEventListenerGroup(EventType.PERSIST).prependListener(this);
+        events.getEventListenerGroup(EventType.POST_LOAD).appendListener(event -> {
+            recordOrigin(event.getEntity());
+            noteLoad(event.getSession(), false);
+        });
+        events.getEventListenerGroup(EventType.LOAD).prependListener((event, kind) -> {
+            if (kind == LoadEventListener.IMMEDIATE_LOAD) {
+                noteLoad(event.getSession(), true);
+            }
+        });
+        events.getEventListenerGroup(EventType.INIT_COLLECTION).prependListener(event -> noteLoad(event.getSession(), true));
+        events.getEventListenerGroup(EventType.MERGE).appendListener(this);
+        events.getEventListenerGroup(EventType.CLEAR).appendListener(event -> {
+            if (jta.isActive() && jta.getResource(this) instanceof Sources sources) {
+                sources.bySession.remove(event.getSession());
+            }
+        });
+        events.getEventListenerGroup(EventType.PRE_INSERT).appendListener(event -> checkTarget(event.getEntity()));
+        events.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(event -> checkTarget(event.getEntity()));
+        events.getEventListenerGroup(EventType.PRE_DELETE).appendListener(event -> checkTarget(event.getEntity()));
+        events.getEventListenerGroup(EventType.PRE_COLLECTION_UPDATE)
+                .appendListener(event -> checkTarget(event.getAffectedOwnerOrNull()));
+        events.getEventListenerGroup(EventType.PRE_COLLECTION_REMOVE)
+                .appendListener(event -> checkTarget(event.getAffectedOwnerOrNull()));
+        events.getEventListenerGroup(EventType.PRE_COLLECTION_RECREATE)
+                .appendListener(event -> checkTarget(event.getAffectedOwnerOrNull()));
+    }
+
+    /** A detached entity may be copied to another database. A managed one keeps its origin. */
+    private void noteNewEntity(EventSource session, Object entity) {
+        if (entity != null && !session.getPersistenceContextInternal().isEntryFor(entity)) {
+            recordOrigin(entity);
+        }
+    }
+
+    @Override
+    public void onPersist(PersistEvent event) {
+        noteNewEntity(event.getSession(), event.getObject());
+    }
+
+    /** It has made a copy of a new entity, without loading or persisting that. */
+    @Override
+    public void onMerge(MergeEvent event) {
+        Object entity = Hibernate.isInitialized(event.getResult()) ? Hibernate.unproxy(event.getResult()) : null;
+        if (entity != null && !origins.containsKey(new Identity(entity, null))) {
+            recordOrigin(entity);
+        }
+    }
+
+    @Override
+    public void onMerge(MergeEvent event, MergeContext copied) {
+        onMerge(event);
+    }
+
+    @Override
+    public void onPersist(PersistEvent event, PersistContext visited) {
+        onPersist(event);
+    }
+
+    private void recordOrigin(Object entity) {
+        for (Reference<?> gone = collected.poll(); gone != null; gone = collected.poll()) {
+            origins.remove(gone);
+        }
+        DataSource target = Routes.findTarget(router);
+        if (target != null) {
+            origins.put(new Identity(entity, collected), target);
+        }
+    }
+
+    /** A lazy association belongs to a database that its session has read in the transaction. */
+    private void noteLoad(Object session, boolean isLazy) {
+        DataSource target = session != null && jta.isActive() ? Routes.findTarget(router) : null;
+        if (target == null) {
+            return;
+        }
+        if (jta.getResource(this) == null) {
+            jta.putResource(this, new Sources(new IdentityHashMap<>()));
+        }
+        Set<DataSource> known = ((Sources) jta.getResource(this)).bySession.computeIfAbsent(session, same -> new HashSet<>());
+        if (isLazy && !known.isEmpty() && !known.contains(target) && !Routes.isReplica(jta, target)
+                && known.stream().noneMatch(source -> Routes.isReplica(jta, source))) {
+            jta.doubtPolicy().doubtCommit(DoubtfulWork.SCHEMAS, "a routing data source has changed its target before a "
+                    + "lazy association was loaded, so that comes from another database, and is written there. Keep the target "
+                    + "until the transaction ends");
+        }
+        known.add(target);
+    }
+
+    /** Returns false, which lets Hibernate proceed. */
+    private boolean checkTarget(Object entity) {
+        DataSource origin = entity == null ? null : origins.get(new Identity(entity, null));
+        DataSource target = origin == null ? null : Routes.findTarget(router);
+        if (target == null || target == origin) {
+            return false;
+        }
+        if (!Routes.isReplica(jta, origin)) {
+            throw new HibernateException("a routing data source has changed its target since a " + entity.getClass().getName()
+                    + " was loaded or persisted, so Hibernate would write it to another database. Call flush() and clear() "
+                    + "before changing the target, or give each database its own persistence unit");
+        }
+        recordOrigin(entity);
+        return false;
+    }
+}

@@ -1,0 +1,266 @@
+package assent.spring.internal.jpa;
+
+import assent.jta.AssentJta;
+import assent.jta.DoubtfulWork;
+import assent.spring.FailureObserver;
+import assent.spring.internal.Comparison;
+import assent.spring.steps.Doubts;
+import assent.spring.steps.ReturnedAssociations;
+import assent.spring.steps.StepMethod;
+import jakarta.persistence.Entity;
+import jakarta.persistence.EntityManagerFactory;
+import jakarta.persistence.Transient;
+import java.lang.reflect.Field;
+import java.lang.reflect.Modifier;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collection;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.IdentityHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.Set;
+import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.ReflectionUtils;
+
+/** Keeps the entities of a step apart from its caller's. This class is loaded only if JPA is present. */
+public final class StepEntities {
+    public static final int DEPTH_MAX = 6;
+
+    /** What a field held before the method ran, and a copy of its contents. */
+    public static final class Value {
+        private final Object entity;
+        private final Field field;
+        private Object before;
+        private Object contents;
+
+        private Value(Object entity, Field field, int depth) {
+            this.entity = entity;
+            this.field = field;
+            remember(depth);
+        }
+
+        private void remember(int depth) {
+            before = ReflectionUtils.getField(field, entity);
+            contents = copyContents(before, depth);
+        }
+
+        /** Without steps, {@code source} would be the very entity that the caller holds. The caller's own changes stay. */
+        public void copyFrom(Object source) {
+            if (isIn(entity) && hasContentsOf(entity)) {
+                ReflectionUtils.setField(field, entity, ReflectionUtils.getField(field, source));
+                remember(DEPTH_MAX);
+            }
+        }
+
+        public Object before() {
+            return before;
+        }
+
+        public Object entity() {
+            return entity;
+        }
+
+        /** Whether the field has changed, and its row has not. */
+        public boolean isLost(ListableBeanFactory beans) {
+            return !isIn(entity) && isIn(findStored(entity, beans));
+        }
+
+        public Field field() {
+            return field;
+        }
+
+        boolean isIn(Object other) {
+            return other != null && other.getClass() == entity.getClass()
+                    && Objects.deepEquals(before, ReflectionUtils.getField(field, other));
+        }
+
+        public boolean hasContentsOf(Object other) {
+            return other != null && other.getClass() == entity.getClass()
+                    && Objects.deepEquals(contents, copyContents(ReflectionUtils.getField(field, other), DEPTH_MAX));
+        }
+    }
+
+    /**
+     * The fields of the entities that steps have returned to a transaction. If that is a step's, {@code callers} may have those
+     * of its caller, and {@code copies} update them after its commit.
+     */
+    public record Returned(Map<List<Object>, List<Value>> byRow, Returned callers, List<Runnable> copies) {
+        /** That of the thread's transaction, or null. */
+        public static Returned find(AssentJta jta) {
+            return jta.isActive() ? (Returned) jta.getResource(Returned.class) : null;
+        }
+
+        void addValues(List<Value> values, ListableBeanFactory beans) {
+            Map<Object, List<Object>> keys = new IdentityHashMap<>();
+            Map<Class<?>, Optional<EntityManagerFactory>> units = new HashMap<>();
+            for (Value value : values) {
+                List<Object> key = keys.computeIfAbsent(value.entity, entity -> Arrays.asList(entity.getClass(),
+                        units.computeIfAbsent(entity.getClass(), type -> findUnit(entity, beans))
+                                .map(unit -> unit.getPersistenceUnitUtil().getIdentifier(entity)).orElse(null)));
+                byRow.computeIfAbsent(key, same -> new ArrayList<>()).add(value);
+            }
+        }
+
+        public List<Value> findValues(Class<?> type, Object id) {
+            return byRow.getOrDefault(List.of(type, id), List.of());
+        }
+    }
+
+    /** The fields of the entities in the result that a callback has got. */
+    public record GivenResult(List<Value> values, Doubts.Call doubt) {
+    }
+
+    private StepEntities() {
+    }
+
+    /** A change to the caller's entity would not be written with the step. */
+    public static void refuseManaged(StepMethod step, Object argument) {
+        if (!argument.getClass().isAnnotationPresent(Entity.class)) {
+            return;
+        }
+        for (Object bound : TransactionSynchronizationManager.getResourceMap().values()) {
+            if (bound instanceof EntityManagerHolder holder && holder.getEntityManager().getMetamodel().getEntities().stream()
+                    .anyMatch(entity -> entity.getJavaType() == argument.getClass())
+                    && holder.getEntityManager().contains(argument)) {
+                throw new IllegalArgumentException("the step " + step.name + " was given a " + argument.getClass().getName()
+                        + " that its caller's entity manager manages. Pass the id, and load the entity within the step");
+            }
+        }
+    }
+
+    /** An entity among the arguments is detached. The result throws if it has changed, but its row has not. */
+    public static Runnable watchChanges(StepMethod step, Object[] arguments, ListableBeanFactory beans) {
+        List<Value> values = listValues(arguments, 0);
+        return () -> requireSaved(values, "a method of the step " + step.name, "was given", beans);
+    }
+
+    /** Call it in the step's transaction. Returns its entities that have the result as an embedded, converted or JSON value. */
+    public static List<Object> findOwners(Object result) {
+        Object part = unwrap(result);
+        if (part == null || part instanceof Enum || part.getClass().isAnnotationPresent(Entity.class)
+                || Comparison.isPlatformClass(part.getClass()) && !(part instanceof Map || part instanceof Collection)) {
+            return List.of();
+        }
+        return EntityManagers.listEntities().stream()
+                .filter(entity -> listValues(new Object[] {entity}, 0).stream().anyMatch(value -> value.before == part)).toList();
+    }
+
+    private static Object unwrap(Object result) {
+        return result instanceof Optional<?> optional ? optional.orElse(null) : result;
+    }
+
+    /** The returned entity and the {@code owners} are detached, although the caller may expect that its commit writes them. */
+    public static void watchResult(StepMethod step, Object result, List<Object> owners, ListableBeanFactory beans, AssentJta jta) {
+        List<Value> values = listValues(new Object[] {unwrap(result)}, DEPTH_MAX);
+        listValues(owners.toArray(), DEPTH_MAX).stream().filter(value -> value.before == unwrap(result)).forEach(values::add);
+        if (!values.isEmpty() && TransactionSynchronizationManager.isSynchronizationActive()) {
+            if (jta.isActive()) {
+                if (Returned.find(jta) == null) {
+                    jta.putResource(Returned.class, new Returned(new HashMap<>(), null, List.of()));
+                }
+                Returned.find(jta).addValues(values, beans);
+            }
+            ReturnedAssociations associations = new ReturnedAssociations(values, beans);
+            TransactionSynchronizationManager.registerSynchronization(new FailureObserver() {
+                @Override
+                public void noteFailure(Throwable error) {
+                    associations.explainLazyLoad(step, error);
+                }
+
+                @Override
+                public void beforeCommit(boolean readOnly) {
+                    if (!readOnly) {
+                        requireSaved(values, "the caller of the step " + step.name, "got from that step", beans);
+                        values.stream().filter(value -> !value.hasContentsOf(value.entity)
+                                && value.hasContentsOf(findStored(value.entity, beans))).findFirst().ifPresent(value ->
+                                jta.reportListedDoubt(DoubtfulWork.CACHES, "the caller of the step " + step.name + " has changed "
+                                        + "the contents of " + value.field + " in its result. That entity is detached, so the "
+                                        + "change is lost. Load the entity by its id"));
+                        Field lost = associations.findLostChange();
+                        if (lost != null) {
+                            jta.doubtPolicy().doubtCommit(DoubtfulWork.CACHES, "the caller of the step "
+                                    + step.name + " has changed " + lost + " through its result. That entity is detached, so the "
+                                    + "change is lost. Load the entity by its id, or save it");
+                        }
+                    }
+                }
+            });
+        }
+    }
+
+    /** Call it in a callback's transaction. */
+    public static void watchGivenResult(Object result, Doubts.Call doubt, AssentJta jta) {
+        jta.putResource(GivenResult.class, new GivenResult(listValues(new Object[] {unwrap(result)}, 0), doubt));
+    }
+
+    /** Contents are copied down to {@code depth}. */
+    public static List<Value> listValues(Object[] arguments, int depth) {
+        List<Value> values = new ArrayList<>();
+        for (Object argument : arguments) {
+            for (Object member : argument instanceof Collection<?> elements ? elements : Collections.singleton(argument)) {
+                Object each = ReturnedAssociations.unwrapProxy(member);
+                if (each != null && each.getClass().isAnnotationPresent(Entity.class)) {
+                    ReflectionUtils.doWithFields(each.getClass(), field -> values.add(new Value(each, field, depth)),
+                            StepEntities::isPersistent);
+                }
+            }
+        }
+        return values;
+    }
+
+    private static boolean isPersistent(Field field) {
+        return (field.getModifiers() & (Modifier.STATIC | Modifier.TRANSIENT)) == 0 && !field.isAnnotationPresent(Transient.class)
+                && field.trySetAccessible();
+    }
+
+    /** Nested lists for an embedded, converted or JSON value. Associations count as null, because they may be lazy. */
+    public static Object copyContents(Object value, int depth) {
+        if (value == null || depth == 0 || value.getClass().getName().startsWith("org.hibernate.")
+                || value.getClass().getName().contains("$HibernateProxy") || value.getClass().isAnnotationPresent(Entity.class)) {
+            return null;
+        }
+        List<Object> parts = new ArrayList<>();
+        if (value instanceof Map<?, ?> entries) {
+            Map<Object, Object> copy = new HashMap<>();
+            entries.forEach((key, member) -> copy.put(key, copyContents(member, depth - 1)));
+            return copy;
+        } else if (value instanceof Collection<?> elements) {
+            elements.forEach(element -> parts.add(copyContents(element, depth - 1)));
+        } else if (value instanceof Enum || value.getClass().isArray() || Comparison.isPlatformClass(value.getClass())) {
+            return value;
+        } else {
+            ReflectionUtils.doWithFields(value.getClass(), field -> parts.add(copyContents(field.get(value), depth - 1)),
+                    StepEntities::isPersistent);
+        }
+        return value instanceof Set ? new HashSet<>(parts) : parts;
+    }
+
+    private static void requireSaved(List<Value> values, String author, String origin, ListableBeanFactory beans) {
+        values.stream().filter(value -> value.isLost(beans)).findFirst().ifPresent(value -> {
+            throw new IllegalStateException(author + " has changed the field " + value.field.getName() + " of a "
+                    + value.entity.getClass().getName() + " that it " + origin + ", but that entity is detached, so the "
+                    + "change is lost. Load the entity by its id, or save it");
+        });
+    }
+
+    /** Null if it has no row. */
+    public static Object findStored(Object entity, ListableBeanFactory beans) {
+        EntityManagerFactory unit = findUnit(entity, beans).orElse(null);
+        Object id = unit == null ? null : unit.getPersistenceUnitUtil().getIdentifier(entity);
+        return id == null ? null : ReturnedAssociations.unwrapProxy(
+                SharedEntityManagerCreator.createSharedEntityManager(unit).find(entity.getClass(), id));
+    }
+
+    public static Optional<EntityManagerFactory> findUnit(Object entity, ListableBeanFactory beans) {
+        return beans.getBeansOfType(EntityManagerFactory.class).values().stream().filter(unit -> unit.getMetamodel().getEntities()
+                .stream().anyMatch(type -> type.getJavaType() == entity.getClass())).findFirst();
+    }
+}

@@ -1,0 +1,163 @@
+package assent.spring.internal.pools;
+
+import assent.client.AssentException;
+import assent.client.internal.OwnSql;
+import assent.client.internal.Warnings;
+import assent.jta.AssentJta;
+import assent.jta.DoubtfulWork;
+import assent.jta.internal.Framework;
+import assent.jta.internal.WorkerWrites;
+import assent.jta.internal.WriteRule;
+import assent.spring.BoundSessions;
+import assent.spring.MonitorCheck;
+import assent.spring.UncoveredWrite;
+import assent.spring.internal.BootClasses;
+import assent.spring.internal.Mappers;
+import assent.spring.internal.Routes;
+import java.lang.System.Logger.Level;
+import java.sql.SQLException;
+import java.util.Map;
+import java.util.concurrent.atomic.AtomicBoolean;
+import javax.sql.DataSource;
+import org.springframework.jdbc.datasource.ConnectionHolder;
+import org.springframework.jdbc.datasource.SimpleConnectionHandle;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/**
+ * Lets the pools refuse or flag statements that Spring would send past their transaction or to the wrong database.
+ *
+ * @param localManager the name of a transaction manager bean that has replaced assent's, or null
+ * @param sideManager it covers neither a pool of assent nor the default data source
+ * @param stickyRouting the application relies on a routing data source keeping its first target in a transaction
+ */
+public record SpringFramework(AssentJta jta, String localManager, boolean sideManager, boolean stickyRouting, boolean isStrict,
+        boolean refusesAllDoubts, boolean hasCache, MonitorCheck monitors, WorkerWrites workerWrites)
+        implements Framework, WriteRule {
+    private static final System.Logger LOG = System.getLogger("assent.spring");
+    private static final AtomicBoolean WARNED_OF_QUERY = new AtomicBoolean();
+    private static final String DATABASE = "this database, where a write commits by itself";
+
+    boolean hasLocalManager() {
+        return localManager != null;
+    }
+
+    @Override
+    public WriteRule findAutoCommitRule() {
+        if (!hasSpringTransaction() || !hasLocalManager() && OwnSql.find() != null) { // such as the set-up of a first step
+            return null;
+        }
+        return hasLocalManager() ? this : () -> UncoveredWrite.find(jta).noteCommit();
+    }
+
+    /** A side manager's transaction that has not used its own database was evidently meant for assent's pools. */
+    @Override
+    public boolean refusesWrites() {
+        return (isStrict || sideManager) && isInLocalTransaction() && (isStrict || !LocalScope.find().hasUsedOwnDatabase());
+    }
+
+    @Override
+    public SQLException refuseWrite(SQLException cause) {
+        return new SQLException(explain(DATABASE), "25000", cause);
+    }
+
+    @Override
+    public void noteWrite() {
+        if (isInLocalTransaction()) {
+            noteEscape(explain(DATABASE));
+        }
+    }
+
+    @Override
+    public void noteUncheckedQuery() {
+        if (!WARNED_OF_QUERY.get() && isInLocalTransaction() && !WARNED_OF_QUERY.getAndSet(true)) {
+            LOG.log(Level.WARNING, "A query may call a function that writes, but {0}", explain(DATABASE));
+        }
+    }
+
+    @Override
+    public void noteJoinedWrite() {
+        if (Mappers.clearCaches()) {
+            jta.reportListedDoubt(DoubtfulWork.CACHES, "a joined request writes, but MyBatis's second-level cache does not wait "
+                    + "for the commit, so others may fill it with the old rows. Do not cache what joined requests change");
+        }
+    }
+
+    @Override
+    public boolean isApplicationSession(Object session) {
+        return BootClasses.HAS_JPA && BoundSessions.lacks(jta, session);
+    }
+
+    @Override
+    public void noteRemoteWrite() {
+        monitors.check(jta, TransactionSynchronizationManager.getCurrentTransactionName());
+    }
+
+    @Override
+    public void noteOutsideCall(String origin) {
+        if (isInLocalTransaction()) {
+            String reason = explain("the service " + origin + ", whose work commits by itself");
+            if (isStrict) {
+                throw new AssentException("UNSUPPORTED", reason, null);
+            }
+            noteEscape(reason);
+        }
+    }
+
+    private void noteEscape(String reason) {
+        Warnings.SPRING.logOnce("Set assent.strict=true to refuse this: {0}", reason);
+        LocalScope.find().noteEscape(jta.escapeLog(), reason);
+    }
+
+    private boolean isInLocalTransaction() {
+        return hasLocalManager() && hasSpringTransaction() && !isAfterCommit();
+    }
+
+    /** While the callbacks after a completion run, the transaction is still active, but the synchronization is not. */
+    public static boolean hasSpringTransaction() {
+        return TransactionSynchronizationManager.isActualTransactionActive()
+                && TransactionSynchronizationManager.isSynchronizationActive();
+    }
+
+    private String explain(String uncovered) {
+        return "the transaction of the bean '" + localManager + "' does not cover " + uncovered + ". Remove that bean, or add "
+                + "a @Primary bean new AssentTransactionManager(jta). Use Propagation.NOT_SUPPORTED for work that is meant to be "
+                + "outside the transaction";
+    }
+
+    @Override
+    public DataSource findRoute(Tracked connection) {
+        if (stickyRouting) {
+            return null;
+        }
+        for (Map.Entry<Object, Object> bound : TransactionSynchronizationManager.getResourceMap().entrySet()) {
+            if (bound.getKey() instanceof DataSource source && !Routes.isPool(source)
+                    && bound.getValue() instanceof ConnectionHolder holder && holds(holder, connection)) {
+                DataSource target = Routes.findTarget(source);
+                if (target != source) { // several sources that route nothing may share a connection
+                    return target;
+                }
+            }
+        }
+        return null;
+    }
+
+    @Override
+    public boolean isReplica(DataSource target) {
+        return Routes.isReplica(jta, target);
+    }
+
+    /** Spring does not expose the phase of a transaction. */
+    private static boolean isAfterCommit() {
+        return StackWalker.getInstance().walk(frames -> frames.anyMatch(frame -> frame.getMethodName().equals("afterCommit")));
+    }
+
+    private static boolean holds(ConnectionHolder holder, Tracked connection) {
+        try {
+            return holder.getConnectionHandle() instanceof SimpleConnectionHandle handle
+                    && handle.getConnection().isWrapperFor(Tracked.class)
+                    && handle.getConnection().unwrap(Tracked.class) == connection;
+        } catch (SQLException e) {
+            return false;
+        }
+    }
+}
